@@ -16,7 +16,7 @@ import tempfile
 import time
 
 BUILD = sys.argv[1]
-WAIT_S = 300    # enough for any step on a busy machine
+WAIT_S = 300  # enough for any step on a busy machine
 ZK = os.environ["ZKQ_ZK"]
 ROOT = os.environ.get("ZKQ_ROOT", "/zkq")
 LINK = os.environ.get("ZKQ_WEB_LINK", "not available: zkq-web has failed to start")
@@ -137,7 +137,7 @@ def kill_worker(name):
 
     count = wait_for(stop_if_busy, name + " runs a task")
     for process in [child for child in child_pids(pid) if program_name(child).startswith("zkq")] + [pid]:
-        with contextlib.suppress(ProcessLookupError):   # the death of one process can end the others
+        with contextlib.suppress(ProcessLookupError):  # the death of one process can end the others
             os.kill(process, signal.SIGKILL)
     print("  > kill -9 %s, a worker that is running %d task%s" % (name, count, "s" if count > 1 else ""))
     return time.monotonic()
@@ -162,12 +162,14 @@ def run_job(ledger):
     print("[4/4] a job      the checksums of %d directories in /usr/share/doc, one task each;" % len(directories))
     print("                 a worker and the leading dispatcher are killed while it runs\n")
     started = time.monotonic()
-    run_visibly("zkq submit --name=checksums --each=%s -e LEDGER %s" % (build_file("directories"), CHECKSUM),
-                LEDGER=ledger)
+    run_visibly(
+        "zkq submit --name=checksums --each=%s -e LEDGER %s" % (build_file("directories"), CHECKSUM), LEDGER=ledger
+    )
     print("$ zkq wait last")
     waiter = subprocess.Popen(["zkq", "wait", "--quiet", "last"])
-    wait_for(lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4,
-             "a quarter of the tasks have started")
+    wait_for(
+        lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4, "a quarter of the tasks have started"
+    )
     kill_and_recover()
     if waiter.wait() != 0:
         fail("zkq wait exited with code %d" % waiter.returncode)
@@ -180,8 +182,12 @@ def check_results(directories, ledger):
     run_visibly("zkq results last > " + build_file("results.csv"))
     with open(build_file("results.csv"), encoding="utf-8", newline="") as file:
         rows = list(csv.DictReader(file))
-    expected = [subprocess.run(["sh", CHECKSUM, path], capture_output=True, text=True, check=True,
-                               env={**os.environ, "LEDGER": ""}).stdout.strip() for path in directories]
+    expected = [
+        subprocess.run(
+            ["sh", CHECKSUM, path], capture_output=True, text=True, check=True, env={**os.environ, "LEDGER": ""}
+        ).stdout.strip()
+        for path in directories
+    ]
     if [row["tail"].strip() for row in rows] != expected or len({row["id"] for row in rows}) != len(directories):
         fail("the results differ from those of a local loop; see " + build_file("results.csv"))
     if overlaps := read_words(ledger + "/overlaps"):
@@ -189,15 +195,22 @@ def check_results(directories, ledger):
     starts = read_words(ledger + "/starts")
     restarts = len(starts) - len(set(starts))
     print("%d tasks gave %d results, identical to those of a local loop." % (len(directories), len(rows)))
-    print("%d task%s restarted on the other worker, and no task ever ran in two copies at once.\n" % (
-        restarts, " was" if restarts == 1 else "s were"))
+    print(
+        "%d task%s restarted on the other worker, and no task ever ran in two copies at once.\n"
+        % (restarts, " was" if restarts == 1 else "s were")
+    )
 
 
 def submit_with_zkcli():
     print("The tree in ZooKeeper is an API. Any ZooKeeper client can read it and submit tasks:")
-    print("$ zkCli.sh -server %s create -s %s/queues/default/inbox/t- '{\"argv\":[\"date\"]}'" % (ZK, ROOT))
-    done = subprocess.run([ZKCLI, "-server", ZK, "create", "-s", ROOT + "/queues/default/inbox/t-", '{"argv":["date"]}'],
-                          capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL)
+    print('$ zkCli.sh -server %s create -s %s/queues/default/inbox/t- \'{"argv":["date"]}\'' % (ZK, ROOT))
+    done = subprocess.run(
+        [ZKCLI, "-server", ZK, "create", "-s", ROOT + "/queues/default/inbox/t-", '{"argv":["date"]}'],
+        capture_output=True,
+        text=True,
+        check=False,
+        stdin=subprocess.DEVNULL,
+    )
     created = re.search(r"^Created (\S+)$", done.stdout + done.stderr, re.M)
     if not created:
         fail("zkCli did not create the znode: " + done.stdout + done.stderr)
@@ -210,7 +223,8 @@ def submit_with_zkcli():
 
 def open_shell():
     run_visibly("zkq cron set disk-usage --every=1m -- df -h /")
-    print("""
+    print(
+        """
 The cluster is still running. Its web console shows the job, the schedule and the killed worker:
 
   %s
@@ -222,7 +236,9 @@ zkq works in the shell below. Try these, and watch the console:
 
 To use your own ZooKeeper ensemble, see "Installation" in README.md.
 Type exit to stop the cluster and remove its data.
-""" % LINK)
+"""
+        % LINK
+    )
     subprocess.run(["bash", "--rcfile", "etc/demo/bashrc", "-i"], check=False)
     print("Stopping the cluster.")
 

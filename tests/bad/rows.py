@@ -93,14 +93,19 @@ class Situation(Row):
 
 # ---- running a command ----
 
+
 def programs(build):
     """The environment that commands run in, and where the programs of a build are: without libtool's scripts."""
     build = os.path.abspath(build)
     direct = os.path.join(build, ".libs", "zkq")
     environment = {
         "ZKQ": direct if os.access(direct, os.X_OK) else os.path.join(build, "zkq"),
-        "WORKER": os.path.join(build, "zkq-worker"), "DISPATCHER": os.path.join(build, "zkq-dispatcher"),
-        "LD_LIBRARY_PATH": os.path.join(build, ".libs"), "PATH": build + ":" + os.environ["PATH"], "HOME": "/nonexistent", "TZ": "UTC",
+        "WORKER": os.path.join(build, "zkq-worker"),
+        "DISPATCHER": os.path.join(build, "zkq-dispatcher"),
+        "LD_LIBRARY_PATH": os.path.join(build, ".libs"),
+        "PATH": build + ":" + os.environ["PATH"],
+        "HOME": "/nonexistent",
+        "TZ": "UTC",
         "ZKQ_ZK": "127.0.0.1:1",
     }
     environment.update((name, os.environ[name]) for name in os.environ if name.startswith(("ASAN_", "LSAN_", "UBSAN_")))
@@ -135,8 +140,9 @@ def judge_output(done, code, err, out, lines):
     return wrong
 
 
-def execute(environment, words, code=0, err=None, out="", stdin=b"", env=None, files=None, lines=1,
-            seconds=120, setup=None):
+def execute(
+    environment, words, code=0, err=None, out="", stdin=b"", env=None, files=None, lines=1, seconds=120, setup=None
+):
     """Runs what Command describes; a list of what is wrong."""
     with tempfile.TemporaryDirectory(prefix="zkq-bad-") as folder:
         for name, content in (files or {}).items():
@@ -148,9 +154,13 @@ def execute(environment, words, code=0, err=None, out="", stdin=b"", env=None, f
         whole = dict(environment, DIR=folder, **(env or {}))
         if isinstance(words, str):
             words = ["/bin/sh", "-c", words]
-        words = [whole.get(word[1:], word) if isinstance(word, str) and word.startswith("$") else word for word in words]
+        words = [
+            whole.get(word[1:], word) if isinstance(word, str) and word.startswith("$") else word for word in words
+        ]
         try:
-            done = subprocess.run(words, input=stdin, capture_output=True, env=whole, cwd=folder, timeout=seconds, check=False)
+            done = subprocess.run(
+                words, input=stdin, capture_output=True, env=whole, cwd=folder, timeout=seconds, check=False
+            )
         except subprocess.TimeoutExpired as late:
             return ["did not end in %g s: %r" % (seconds, (late.stderr or b"")[:300])]
         return judge_output(done, code, err, out, lines)

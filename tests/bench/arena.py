@@ -20,7 +20,7 @@ from harness import stories, zkserver  # noqa: E402
 from harness.zkserver import wait_until  # noqa: E402
 
 NOOP = '{"noop":true}'
-STEP = 25   # so many workers start or end at once
+STEP = 25  # so many workers start or end at once
 # The JVM's own choice of compiler and collector; tests elsewhere want a quick start and little memory instead.
 JVM = ["-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"]
 # Servers run for months: all of the heap has been in use before. Of one server; several are measured when they start,
@@ -30,10 +30,13 @@ USED = ["-Xms4g", "-XX:+AlwaysPreTouch"]
 
 class Servers(zkserver.Ensemble):
     """tickTime, initLimit and syncLimit of the package's zoo.cfg; log files are made 64 MB at a time."""
+
     init_limit, sync_limit = 10, 5
 
     def __init__(self, count):
-        super().__init__(count, tick_ms=2000, heap="4g", pre_alloc_kb=65536, properties=JVM + (USED if count == 1 else []))
+        super().__init__(
+            count, tick_ms=2000, heap="4g", pre_alloc_kb=65536, properties=JVM + (USED if count == 1 else [])
+        )
 
     @staticmethod
     def forget(server):
@@ -43,6 +46,7 @@ class Servers(zkserver.Ensemble):
 
 class Arena(stories.Cluster):
     """One dispatcher and one worker, if not said otherwise."""
+
     log_level = "info"
 
     def __init__(self, servers=1, dispatchers=1, workers=1):
@@ -73,8 +77,13 @@ class Arena(stories.Cluster):
     @contextlib.contextmanager
     def ready_load(self, command, count, *arguments):
         """A process of load.c that waits for a line. It is ended, by its id."""
-        with subprocess.Popen([stories.OPTIONS.build + "/tests/bench/load", command, str(int(count)), *map(str, arguments)],
-                              env=self.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        with subprocess.Popen(
+            [stories.OPTIONS.build + "/tests/bench/load", command, str(int(count)), *map(str, arguments)],
+            env=self.environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as process:
             try:
                 read_line(process)
                 yield process
@@ -84,8 +93,10 @@ class Arena(stories.Cluster):
     def counts(self):
         """Requests that the servers answered, and znodes below our root that they wrote."""
         every, one = self.ensemble.counters(), self.ensemble.leader().counters()
-        return (every.get("zk_cnt_updatelatency", 0) + every.get("zk_cnt_readlatency", 0),
-                one.get("zk_cnt_%s_write_per_namespace" % self.root.strip("/"), 0))
+        return (
+            every.get("zk_cnt_updatelatency", 0) + every.get("zk_cnt_readlatency", 0),
+            one.get("zk_cnt_%s_write_per_namespace" % self.root.strip("/"), 0),
+        )
 
     def load(self, command, count, *arguments):
         """One run of load.c: what it measured, with its rate; requests, writes and microseconds of processors for
@@ -142,7 +153,9 @@ class Arena(stories.Cluster):
         for _ in range(1 if quick else 3):
             for name, (command, *arguments) in loads.items():
                 found[name].append(self.load(command, sizes[name] * seconds / (1 if quick else 2), *arguments))
-        return {name: {key: statistics.median(run[key] for run in runs) for key in runs[0]} for name, runs in found.items()}
+        return {
+            name: {key: statistics.median(run[key] for run in runs) for key in runs[0]} for name, runs in found.items()
+        }
 
     # ---- workers ----
 
@@ -170,8 +183,9 @@ class Arena(stories.Cluster):
     def worker_seconds(self):
         """Of processors, that the threads of all workers have used: to the nanosecond, as each uses little."""
         seconds = 0
-        for path in itertools.chain.from_iterable(glob.iglob("/proc/%d/task/*/schedstat" % pid) for worker in self.workers()
-                                                  for pid in family(worker.pid)):
+        for path in itertools.chain.from_iterable(
+            glob.iglob("/proc/%d/task/*/schedstat" % pid) for worker in self.workers() for pid in family(worker.pid)
+        ):
             with open(path, encoding="ascii") as file:
                 seconds += int(file.read().split()[0]) / 1e9
         return seconds
@@ -180,10 +194,10 @@ class Arena(stories.Cluster):
         """Some at a time, as they were started. Killed ones would leave their control groups behind."""
         workers = self.workers()
         for begin in range(0, len(workers), STEP):
-            for worker in workers[begin:begin + STEP]:
+            for worker in workers[begin : begin + STEP]:
                 worker.expected = True
                 worker.signal(signal.SIGTERM)
-            for worker in workers[begin:begin + STEP]:
+            for worker in workers[begin : begin + STEP]:
                 worker.process.wait(60)
 
     # ---- memory and processor ----
@@ -200,7 +214,9 @@ class Arena(stories.Cluster):
 
     def used(self, load):
         """Seconds of processors that each kind has used, and the load."""
-        return {kind: sum(map(processor_seconds, pids)) for kind, pids in dict(self.processes(), client=[load.pid]).items()}
+        return {
+            kind: sum(map(processor_seconds, pids)) for kind, pids in dict(self.processes(), client=[load.pid]).items()
+        }
 
     def heap(self):
         """Bytes that live in the leading server's heap, after a collection."""

@@ -9,8 +9,8 @@ import large
 from arena import Arena
 from verdict import HIGHER
 
-SLOTS = 4       # as many as the processes that "load spawn" and xargs run at once
-BLOCKED_SHARE = 10      # one member in so many waits for another
+SLOTS = 4  # as many as the processes that "load spawn" and xargs run at once
+BLOCKED_SHARE = 10  # one member in so many waits for another
 
 
 def timed(function, *arguments, **options):
@@ -29,9 +29,19 @@ def array(table, quick):
         arena.ready(1)
         for _ in range(4):
             rates["spawn"].append(arena.load("spawn", count)["rate"])
-            rates["xargs"].append(count / timed(subprocess.run, ["xargs", "-n1", "-P%d" % SLOTS, "/bin/true"], input="x\n" * count,
-                                                text=True, capture_output=True)[0])
-            rates["array"].append(count / timed(arena.zkq, "submit", "--wait", "--array=1-%d" % count, "/bin/true", seconds=600)[0])
+            rates["xargs"].append(
+                count
+                / timed(
+                    subprocess.run,
+                    ["xargs", "-n1", "-P%d" % SLOTS, "/bin/true"],
+                    input="x\n" * count,
+                    text=True,
+                    capture_output=True,
+                )[0]
+            )
+            rates["array"].append(
+                count / timed(arena.zkq, "submit", "--wait", "--array=1-%d" % count, "/bin/true", seconds=600)[0]
+            )
     # The first round warms up the server.
     spawn, xargs, members = (statistics.median(values[1:]) for values in rates.values())
     table.part("an array of %s x /bin/true on four slots, from submit to result" % format(count, ",d"))

@@ -139,8 +139,13 @@ def main():
     with subprocess.Popen([sys.executable, "-c", DASK_SERVER], text=True, **pipes) as dask:
         address = dask.stdout.readline().strip()
         print("program       backend   CPU s  (client)  elapsed s  CPU / Dask")
-        return verdict.judge({"compare " + program: functools.partial(compare, program, options, dask.pid, address)
-                              for program in options.programs or TARGETS}, options.record)
+        return verdict.judge(
+            {
+                "compare " + program: functools.partial(compare, program, options, dask.pid, address)
+                for program in options.programs or TARGETS
+            },
+            options.record,
+        )
 
 
 if __name__ == "__main__":

@@ -50,13 +50,16 @@ ROWS = {
     "array": Row("test $(zkq run -q --array 1-$N -- echo {} | wc -l) = $N"),
     "output": Row("test $(zkq run -q --array 1-$N -- seq 5000 | wc -l) = $((N * 5000))"),
     "logs": Row("test $(zkq logs --no-header last | wc -l) = $((N * 5000))", source="output"),
-    "convert": Row("ls in/* | zkq run -q --each - --send {} --return 'out/{/}' -- install -D {} out/{/}"
-                   " && diff -r in out",
-                   "rm -rf in out; mkdir in; head -c ${N}0000 /dev/urandom | split -a4 -b 10000 - in/f"),
+    "convert": Row(
+        "ls in/* | zkq run -q --each - --send {} --return 'out/{/}' -- install -D {} out/{/}" " && diff -r in out",
+        "rm -rf in out; mkdir in; head -c ${N}0000 /dev/urandom | split -a4 -b 10000 - in/f",
+    ),
     "get": Row("zkq get -q --directory=got last && diff -r in got/out", "rm -rf got", "convert"),
-    "archive": Row('curl -fsS --oauth2-bearer "$ZKQ_AUTH" "$WEB/v1/tasks/$(cat id)/files"'
-                   ' | tar -xC got && diff -r in got/out',
-                   "rm -rf got; mkdir got; zkq status --no-header -o id last >id", "convert"),
+    "archive": Row(
+        'curl -fsS --oauth2-bearer "$ZKQ_AUTH" "$WEB/v1/tasks/$(cat id)/files"' " | tar -xC got && diff -r in got/out",
+        "rm -rf got; mkdir got; zkq status --no-header -o id last >id",
+        "convert",
+    ),
     "files": Row("$PYTHON files.py $(cat id)", "zkq status --no-header -o id last >id", "convert"),
     "map": Row("$PYTHON map.py"),
     "make": Row("zkq submit -q -w --array 1-$N --return 'p{}' --shell 'head -c 10000 /dev/urandom >p{}'"),
@@ -89,8 +92,8 @@ class Link:
 
     def __init__(self):
         self.round_trip_s = 0
-        self.chain = 0              # a logical clock, which a request carries to the server, and its reply back
-        self.connections = set()    # the event loop has only weak references to its tasks
+        self.chain = 0  # a logical clock, which a request carries to the server, and its reply back
+        self.connections = set()  # the event loop has only weak references to its tasks
         self.loop = asyncio.new_event_loop()
         self.loop.set_exception_handler(lambda *_: None)
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
@@ -103,12 +106,13 @@ class Link:
     async def serve(self, port, reader, writer):
         self.connections.add(asyncio.current_task())
         server = types.SimpleNamespace(chain=self.chain + 1)
-        await asyncio.sleep(self.round_trip_s)      # the TCP handshake
+        await asyncio.sleep(self.round_trip_s)  # the TCP handshake
         self.chain = max(self.chain, server.chain)
         with contextlib.closing(writer), contextlib.suppress(OSError):
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", port, limit=READ_BYTES)
-            await asyncio.gather(self.forward(reader, far_writer, self, server),
-                                 self.forward(far_reader, writer, server, self))
+            await asyncio.gather(
+                self.forward(reader, far_writer, self, server), self.forward(far_reader, writer, server, self)
+            )
         self.connections.remove(asyncio.current_task())
 
     async def forward(self, reader, writer, sender, receiver):
@@ -148,10 +152,17 @@ class Site:
     def __init__(self, name, members, top, stack):
         self.name, self.top, self.stack, self.link = name, top, stack, Link()
         self.environment = dict(
-            os.environ, N=str(members), PYTHON=sys.executable, ZKQ_CONFIG=top + "/zkq.conf", no_proxy="127.0.0.1",
+            os.environ,
+            N=str(members),
+            PYTHON=sys.executable,
+            ZKQ_CONFIG=top + "/zkq.conf",
+            no_proxy="127.0.0.1",
             ZKQ_LAST=top + "/last",
-            ZKQ_ROOT="/distance-%d-%s" % (os.getpid(), name), AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="secret",
-            ZKQ_ZK=self.route("zookeeper", int(os.environ["ZKQ_ZK"].split(":")[1])))
+            ZKQ_ROOT="/distance-%d-%s" % (os.getpid(), name),
+            AWS_ACCESS_KEY_ID="id",
+            AWS_SECRET_ACCESS_KEY="secret",
+            ZKQ_ZK=self.route("zookeeper", int(os.environ["ZKQ_ZK"].split(":")[1])),
+        )
         os.chmod(top, 0o755)
         os.mkdir(top + "/work")
         for script, text in SCRIPTS.items():
@@ -184,20 +195,32 @@ class Site:
         store, web = find_free_port(), find_free_port()
         self.run("touch $ZKQ_CONFIG; zkq admin init")
         self.start("zkq-dispatcher")
-        self.start("zkq-store %s --http-address=127.0.0.1:%d --announce-address=%s"
-                   % (self.start_backend(), store, self.route("store", store)))
-        self.start("zkq-worker --user=$(id -un) --slots=4 --state-dir=%s/worker --http-address=127.0.0.1:%d"
-                   % (self.top, find_free_port()))
+        self.start(
+            "zkq-store %s --http-address=127.0.0.1:%d --announce-address=%s"
+            % (self.start_backend(), store, self.route("store", store))
+        )
+        self.start(
+            "zkq-worker --user=$(id -un) --slots=4 --state-dir=%s/worker --http-address=127.0.0.1:%d"
+            % (self.top, find_free_port())
+        )
         self.start("zkq web --http-address=127.0.0.1:%d" % web)
         wait_until(lambda: is_listening(store) and is_listening(web), 60, "the servers listen")
         self.environment["WEB"] = "http://" + self.route("laptop", web)
-        self.run("timeout 60 zkq ping --wait && zkq submit -q -w --array 1-1000 -- true")      # warms up the JVM
+        self.run("timeout 60 zkq ping --wait && zkq submit -q -w --array 1-1000 -- true")  # warms up the JVM
 
     def run(self, command):
         """Returns the seconds and the peak memory in MiB."""
         began = time.monotonic()
-        done = subprocess.run(["time", "-f%M", "sh", "-c", command], cwd=self.top + "/work", env=self.environment,
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+        done = subprocess.run(
+            ["time", "-f%M", "sh", "-c", command],
+            cwd=self.top + "/work",
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+            check=False,
+        )
         if done.returncode:
             sys.exit("%s: %s" % (command, done.stderr[-2000:]))
         return time.monotonic() - began, int(done.stderr.split()[-1]) / 1024

@@ -55,13 +55,23 @@ def compare(count):
     medians = [statistics.median(seconds) for seconds in times]
     print(f"{'':46} median s   range s     /default /chunked")
     for name, seconds, median in zip(contenders, times, medians):
-        print(f"{name:46} {median:8.2f}   {min(seconds):.2f}-{max(seconds):.2f}   "
-              f"{median / medians[0]:8.2f} {median / medians[1]:8.2f}")
-    ratios = {f"{ours} ÷ {pool} pool": verdict.Ratio(seconds / pool_seconds, verdict.LOWER)
-              for ours, seconds in zip(("libzkq", "http"), medians[2:])
-              for pool, pool_seconds in zip(("default", "chunked"), medians[:2])}
-    return verdict.Run(ratios, [f"{name} is {ratio.value:.2f}; the goal is {TARGET_RATIO}"
-                                for name, ratio in ratios.items() if ratio.value > TARGET_RATIO])
+        print(
+            f"{name:46} {median:8.2f}   {min(seconds):.2f}-{max(seconds):.2f}   "
+            f"{median / medians[0]:8.2f} {median / medians[1]:8.2f}"
+        )
+    ratios = {
+        f"{ours} ÷ {pool} pool": verdict.Ratio(seconds / pool_seconds, verdict.LOWER)
+        for ours, seconds in zip(("libzkq", "http"), medians[2:])
+        for pool, pool_seconds in zip(("default", "chunked"), medians[:2])
+    }
+    return verdict.Run(
+        ratios,
+        [
+            f"{name} is {ratio.value:.2f}; the goal is {TARGET_RATIO}"
+            for name, ratio in ratios.items()
+            if ratio.value > TARGET_RATIO
+        ],
+    )
 
 
 def main():

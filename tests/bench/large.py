@@ -12,7 +12,7 @@ from arena import Arena, stories
 from harness.democlusters import plant_results
 from harness.proxy import Forwarder
 
-NOWHERE = {"noop": True, "where": "nowhere"}    # no worker has this label: it waits for good
+NOWHERE = {"noop": True, "where": "nowhere"}  # no worker has this label: it waits for good
 STREAM_RATE, STREAM_TASK = 70, json.dumps({"argv": ["sleep", "0.05"]}) + "\n"
 KILLS, KILL_EVERY_S = 10, 5
 CUTS = 10
@@ -20,7 +20,7 @@ CUTS = 10
 
 def fill(arena, many):
     """So many more wait in the queue that all other tasks go through. The ids of the last 100,000."""
-    arena.configure(waiting_max=10 ** 7)
+    arena.configure(waiting_max=10**7)
     for count in filter(None, [many % 100000] + [100000] * (many // 100000)):
         ids = arena.submit_many([NOWHERE] * count)
     return ids
@@ -48,7 +48,12 @@ def pauses_after_kills(arena):
     one. The longest pause between two results after each kill, in seconds, in order of length."""
     killed, begun = [], time.monotonic()
     with open(arena.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
-            arena.program("zkq") + ["submit", "--quiet", "--stream=-"], stdin=subprocess.PIPE, stdout=ids, text=True, env=arena.environment) as submit:
+        arena.program("zkq") + ["submit", "--quiet", "--stream=-"],
+        stdin=subprocess.PIPE,
+        stdout=ids,
+        text=True,
+        env=arena.environment,
+    ) as submit:
         for count in range(1, STREAM_RATE * KILL_EVERY_S * (KILLS + 1)):
             submit.stdin.write(STREAM_TASK)
             submit.stdin.flush()
@@ -61,8 +66,13 @@ def pauses_after_kills(arena):
         ids.seek(0)
         paths = [arena.result_path(one) for one in ids.read().split()]
     ends = sorted(arena.wait(lambda path=path: arena.client.exists(path), 60, path).ctime for path in paths)
-    return sorted(max(later - end for end, later in zip(ends, ends[1:]) if later > when and end < when + 1000 * (KILL_EVERY_S - 1)) / 1000
-                  for when in killed)
+    return sorted(
+        max(
+            later - end for end, later in zip(ends, ends[1:]) if later > when and end < when + 1000 * (KILL_EVERY_S - 1)
+        )
+        / 1000
+        for when in killed
+    )
 
 
 def seconds_of_a_task(arena):
@@ -83,7 +93,7 @@ def cold_start(arena):
 def waits_after_cuts(arena):
     """As with ClickHouse Keeper no session goes on after a broken connection. Seconds that a new task takes after each
     cut."""
-    server, = arena.ensemble.servers
+    (server,) = arena.ensemble.servers
     with Forwarder((server.address, server.port), restores=False) as forwarder:
         dispatcher = arena.dispatcher("d1", forwarder.endpoint, extra=["--tree-memory=4G"])
         seconds_of_a_task(arena)
@@ -110,8 +120,12 @@ def look_and_strike(arena, one):
 
 def results(table, quick):
     count = 10000 if quick else 100000
-    searches = [(["--failed"], count // 100, 2), (["--all", "--count=50"], 50, None),
-                (["--all", "--name=task-%d" % (count - 1), "--count=1"], 1, None), (["--all", "--name=task-0"], 1, None)]
+    searches = [
+        (["--failed"], count // 100, 2),
+        (["--all", "--count=50"], 50, None),
+        (["--all", "--name=task-%d" % (count - 1), "--count=1"], 1, None),
+        (["--all", "--name=task-0"], 1, None),
+    ]
     with Arena() as arena:
         stop_dispatchers(arena)
         plant_results(arena, ["etl", "render", "sales"], count, count // 100)
@@ -126,7 +140,11 @@ def results(table, quick):
 
 def failover(table, quick):
     most = 10000 if quick else 1000000
-    targets = {"pause in 9 of 10 kills": 2, "task after a lost session, worst of 10": 1, "task after the start of a dispatcher": 3}
+    targets = {
+        "pause in 9 of 10 kills": 2,
+        "task after a lost session, worst of 10": 1,
+        "task after the start of a dispatcher": 3,
+    }
     with Arena(workers=0) as arena:
         for name in ("w1", "w2"):
             arena.worker(name, 4)
@@ -149,15 +167,20 @@ def schedules(table, quick):
     The runs must not come faster than the machine can execute them, or the timings measure only the growing backlog.
     """
     every_s, queues = 60, ["q%d" % number for number in range(10)]
-    lines = "".join("# s%d\n@every %ds true %d\n" % (number, every_s, number) for number in range(100 if quick else 1000))
+    lines = "".join(
+        "# s%d\n@every %ds true %d\n" % (number, every_s, number) for number in range(100 if quick else 1000)
+    )
     count = len(queues) * lines.count("@")
 
     def listed():
         return json.loads(arena.zkq("cron", "list", "--json", "--timeout=60s").stdout)["items"]
 
     def cursors():
-        return [arena.record("%s/queues/%s/cursors/%s" % (arena.root, queue, name)) or {}
-                for queue in queues for name in ("s0", "s%d" % (count // len(queues) - 1))]
+        return [
+            arena.record("%s/queues/%s/cursors/%s" % (arena.root, queue, name)) or {}
+            for queue in queues
+            for name in ("s0", "s%d" % (count // len(queues) - 1))
+        ]
 
     with Arena(servers=3, dispatchers=2, workers=0) as arena:
         for queue in queues:
@@ -165,8 +188,12 @@ def schedules(table, quick):
         arena.worker("w1", 8, queues=",".join(queues))
         begun = time.monotonic()
         with concurrent.futures.ThreadPoolExecutor(len(queues)) as pool:
-            files = [arena.zkq("cron", "import", "-Q", queue, "--tz=UTC", "--overlap=allow", "--catch-up=all", "-", text=lines).stdout
-                     for queue in queues]
+            files = [
+                arena.zkq(
+                    "cron", "import", "-Q", queue, "--tz=UTC", "--overlap=allow", "--catch-up=all", "-", text=lines
+                ).stdout
+                for queue in queues
+            ]
             for done in pool.map(lambda text: arena.zkq("cron", "apply", "-q", "-", text=text, seconds=600), files):
                 assert done.returncode == 0, done.stderr
         imported = time.monotonic() - begun
@@ -176,19 +203,30 @@ def schedules(table, quick):
         arena.ensemble.start(300)
         begun, due = time.monotonic(), time.time() // every_s * every_s
         at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(due))
-        arena.wait(lambda: all(cursor.get("at", "") >= at for cursor in cursors()), 300, "some cursors have reached the instant")
+        arena.wait(
+            lambda: all(cursor.get("at", "") >= at for cursor in cursors()),
+            300,
+            "some cursors have reached the instant",
+        )
         arena.wait(lambda: all(one["last"] and one["last"][0]["at"] >= at for one in listed()), 300, "all cursors have")
-        settled, looks = time.monotonic() - begun, {words: timed(arena, *words.split()) for words in ("status --count=50", "cron list", "doctor")}
+        settled, looks = time.monotonic() - begun, {
+            words: timed(arena, *words.split()) for words in ("status --count=50", "cron list", "doctor")
+        }
         stop_dispatchers(arena)
         left = listed()
         arena.stop()
         arena.ensemble.halt()
-        told = arena.audit()["servers"][0]["schedules"]     # valid: no instant twice, none early
+        told = arena.audit()["servers"][0]["schedules"]  # valid: no instant twice, none early
     table.part("schedules: %s in ten queues, three servers that restart" % format(count, ",d"))
     table.add("zkq cron import and apply, ten at once", imported, "s")
     table.add("the servers are back, and all is settled after", settled, "s")
     for words, seconds in looks.items():
         table.add("zkq " + words, seconds, "s")
     table.add("schedules in ZooKeeper's log", len(told), least=count, counted=True)
-    table.add("tasks that they made", sum(one["created"] for one in told), least=max(count, sum(one["created"] for one in left)), counted=True)
+    table.add(
+        "tasks that they made",
+        sum(one["created"] for one in told),
+        least=max(count, sum(one["created"] for one in left)),
+        counted=True,
+    )
     table.add("instants without a task", sum(one["skipped"] + one["missed"] for one in told), most=0, counted=True)

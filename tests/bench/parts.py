@@ -22,30 +22,41 @@ import wide
 from arena import NOOP, Arena, order, processor_share, read_line, resident, stories, wait_until
 from verdict import HIGHER, LOWER
 
-DEPTHS = 1000, 10000, 100000, 1000000     # so many tasks wait
-WIDTHS = 1, 10, 100, 1000                # so many workers serve
+DEPTHS = 1000, 10000, 100000, 1000000  # so many tasks wait
+WIDTHS = 1, 10, 100, 1000  # so many workers serve
 # How tasks are submitted: connections, tasks in a batch, tasks under way on each connection.
 BATCHES, UNBATCHED, SINGLES = (1, 100, 2000), (1, 1, 2000), (50, 1, 1)
 
 
 def throughput(table, quick):
     with Arena() as arena:
-        found = arena.alternate(quick, 3, create=("create",), multi=("multi",), batches=("tasks", *BATCHES, NOOP, 0),
-                                alone=("tasks", *UNBATCHED, NOOP, 0), singles=("tasks", *SINGLES, NOOP, 0))
+        found = arena.alternate(
+            quick,
+            3,
+            create=("create",),
+            multi=("multi",),
+            batches=("tasks", *BATCHES, NOOP, 0),
+            alone=("tasks", *UNBATCHED, NOOP, 0),
+            singles=("tasks", *SINGLES, NOOP, 0),
+        )
     table.part("throughput, one server")
     raw, multi = found["create"]["rate"], found["multi"]["rate"]
     table.add("raw creates", raw, "/s")
     table.add("raw multis, sub-operations", multi, "/s")
-    for name, words, least, requests in (("batches", "no-op tasks in batches of 100", 2.0, 0.3),
-                                         ("alone", "submitted singly, 2,000 under way", 1.1, 0.3),
-                                         ("singles", "one by one, 50 connections", 0.4, 2.3)):
+    for name, words, least, requests in (
+        ("batches", "no-op tasks in batches of 100", 2.0, 0.3),
+        ("alone", "submitted singly, 2,000 under way", 1.1, 0.3),
+        ("singles", "one by one, 50 connections", 0.4, 2.3),
+    ):
         one = found[name]
         table.add(words, one["rate"], "/s")
         table.ratio(name + " ÷ raw creates", one["rate"] / raw, HIGHER, least)
         table.ratio(name + ", sub-operations ÷ raw multis", one["rate"] * one["writes"] / multi, HIGHER)
         table.add("  requests a task", one["requests"], most=requests, counted=True)
         table.add("  sub-operations a task", one["writes"], most=7.5, counted=True)
-        table.note("  processor time a task, µs", **{key[3:]: value for key, value in one.items() if key.startswith("us ")})
+        table.note(
+            "  processor time a task, µs", **{key[3:]: value for key, value in one.items() if key.startswith("us ")}
+        )
 
 
 def ensemble(table, quick):
@@ -84,7 +95,12 @@ def latency(table, quick):
             for share in "p50", "p95", "p99":
                 table.add("submit to %s, %s" % (what, share), found[what][share], "ms")
                 if share in most:
-                    table.ratio("%s %s ÷ one create" % (share, words), found[what][share] / one, LOWER, most[share] if found is alone else None)
+                    table.ratio(
+                        "%s %s ÷ one create" % (share, words),
+                        found[what][share] / one,
+                        LOWER,
+                        most[share] if found is alone else None,
+                    )
 
 
 def neighbour(table, quick):
@@ -116,6 +132,7 @@ def neighbour(table, quick):
 
 
 # ---- many wait ----
+
 
 class Depth:
     """load depth, and what is looked at meanwhile."""
@@ -175,7 +192,11 @@ class Depth:
         # Each leader numbers claims above those of all before it.
         before = wait_until(lambda: max(map(claim_number, arena.claim_znodes()), default=0), 60, "a claim")
         old.terminate()
-        first = wait_until(lambda: any(claim_number(claim) > before + 1e8 for claim in arena.claim_znodes()) and time.time(), 60, "a new claim")
+        first = wait_until(
+            lambda: any(claim_number(claim) > before + 1e8 for claim in arena.claim_znodes()) and time.time(),
+            60,
+            "a new claim",
+        )
         self.answer()
         led = re.findall(r"^(\S+)Z .*: elected leader$", other.log(), re.M)[-1]
         arena.dispatcher(old.name, extra=["--tree-memory=4G"])
@@ -189,11 +210,11 @@ def claim_number(claim):
 
 def depth(table, quick):
     """Tasks wait, a worker takes them, and as many come as end."""
-    steps, rates, claims, changes, replies = DEPTHS[:2 if quick else 4], {}, {}, {}, {}
+    steps, rates, claims, changes, replies = DEPTHS[: 2 if quick else 4], {}, {}, {}, {}
     with Arena(dispatchers=2) as arena, arena.deep(steps[-1]) as process:
         load, memory = Depth(arena, process), resident(arena.leader().pid)
         load.fill(steps[0])
-        load.flow(3000 if quick else 20000)     # the servers' compiler has seen it
+        load.flow(3000 if quick else 20000)  # the servers' compiler has seen it
         for many in steps:
             load.fill(many)
             if many == steps[-1]:
@@ -209,14 +230,19 @@ def depth(table, quick):
     table.add("an idle worker has a task after", claims, "ms")
     table.add("a new leader has assigned a task after", changes, "s", most=2)
     table.add("largest reply so far", replies, "bytes")
-    table.ratio("tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"), rates[steps[-1]] / rates[steps[0]], HIGHER, 0.9)
+    table.ratio(
+        "tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"),
+        rates[steps[-1]] / rates[steps[0]],
+        HIGHER,
+        0.9,
+    )
     table.add("dispatcher's memory for each that waits", memory / steps[-1], "bytes", most=120)
 
 
 def restart(table, quick):
     """Three servers with so many tasks: how long until one whose disk was lost, and until all, serve again; tickTime
     2000, initLimit 10, syncLimit 5."""
-    steps, heaps, resyncs, restarts = DEPTHS[:2 if quick else 4], {}, {}, {}
+    steps, heaps, resyncs, restarts = DEPTHS[: 2 if quick else 4], {}, {}, {}
     with Arena(servers=3, workers=0) as arena, arena.deep(steps[-1]) as process:
         load, servers = Depth(arena, process), arena.ensemble
         heap = arena.heap()
@@ -245,13 +271,21 @@ def rolling_run(arena, many):
     """Runs a command on each worker in turn, and kills the leader half-way. Returns the seconds, the number of workers
     that were reached in their order and one at a time, and the seconds for the same on all workers at once."""
     ledger, begun = stories.Ledger(arena.folder, "rolling"), time.monotonic()
-    job, = arena.submit("--all-workers", "--rolling=1", "--timeout=120s", "--",
-                        "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; echo $ZKQ_WORKER >> "$0"', ledger.path)
+    (job,) = arena.submit(
+        "--all-workers",
+        "--rolling=1",
+        "--timeout=120s",
+        "--",
+        "sh",
+        "-c",
+        'echo $ZKQ_WORKER >> "$0"; echo $ZKQ_WORKER >> "$0"',
+        ledger.path,
+    )
     arena.wait(lambda: len(ledger.lines()) >= many, 600, "half of the workers are done")
     os.kill(arena.leader_pid(), signal.SIGKILL)
     assert arena.zkq("wait", job, seconds=1200).returncode == 0
     seconds, lines = time.monotonic() - begun, ledger.lines()
-    reached = sum(lines[2 * index:2 * index + 2] == [["w%d" % (index + 1)]] * 2 for index in range(many))
+    reached = sum(lines[2 * index : 2 * index + 2] == [["w%d" % (index + 1)]] * 2 for index in range(many))
     begun = time.monotonic()
     assert arena.zkq("submit", "--all-workers", "--wait", "true", seconds=1200).returncode == 0
     return seconds, reached, time.monotonic() - begun
@@ -259,7 +293,7 @@ def rolling_run(arena, many):
 
 def width(table, quick):
     """Real workers, each with a session, three processes and one slot."""
-    steps, rates, served = WIDTHS[:2 if quick else 4], {}, {}
+    steps, rates, served = WIDTHS[: 2 if quick else 4], {}, {}
     with Arena(workers=0) as arena:
         try:
             for many in steps:
@@ -294,8 +328,13 @@ def peers(table, quick):
     process, ratios = '{"argv":["/bin/true"]}', {"kazoo LockingQueue": 50, "Curator DistributedQueue, lockPath": 25}
     with Arena() as arena:
         ours = arena.alternate(quick, 3, noop=("tasks", *BATCHES, NOOP, 0), process=("tasks", *BATCHES, process, 0))
-        command = [os.path.join(os.path.dirname(__file__), "peers.py"), "--json", "--zk=" + arena.ensemble.connect_string,
-                   "--folder=" + tempfile.gettempdir(), "--seconds=%d" % (2 if quick else 4)]
+        command = [
+            os.path.join(os.path.dirname(__file__), "peers.py"),
+            "--json",
+            "--zk=" + arena.ensemble.connect_string,
+            "--folder=" + tempfile.gettempdir(),
+            "--seconds=%d" % (2 if quick else 4),
+        ]
         theirs = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)
         again = arena.alternate(True, 3, noop=("tasks", *BATCHES, NOOP, 0), process=("tasks", *BATCHES, process, 0))
     table.part("peers: whole cycles; those of Debian that are installed")
@@ -305,7 +344,12 @@ def peers(table, quick):
     for name, peer in theirs.items():
         starts = "process" in peer["guarantee"]
         table.add("%s: %s" % (name, peer["guarantee"]), peer["rate"], "/s")
-        table.ratio("zkq ÷ " + name, rates["process" if starts else "noop"] / peer["rate"], HIGHER, ratios.get(name, 1 if starts else None))
+        table.ratio(
+            "zkq ÷ " + name,
+            rates["process" if starts else "noop"] / peer["rate"],
+            HIGHER,
+            ratios.get(name, 1 if starts else None),
+        )
 
 
 def profile(table, quick):
@@ -315,17 +359,39 @@ def profile(table, quick):
         time.sleep(2 if quick else 25)
         for kind, (pid, *_) in arena.processes().items():
             if kind == "servers":
-                continue        # Java's functions have no names for perf
+                continue  # Java's functions have no names for perf
             path = "%s/perf.%s" % (arena.folder, kind)
-            subprocess.run(["perf", "record", "-q", "-F", "997", "-p", str(pid), "-o", path, "--", "sleep", "5"], check=True)
-            told = subprocess.run(["perf", "report", "-q", "--stdio", "--sort=dso,symbol", "--percent-limit=1", "-i", path],
-                                  stdout=subprocess.PIPE, text=True, check=True).stdout
+            subprocess.run(
+                ["perf", "record", "-q", "-F", "997", "-p", str(pid), "-o", path, "--", "sleep", "5"], check=True
+            )
+            told = subprocess.run(
+                ["perf", "report", "-q", "--stdio", "--sort=dso,symbol", "--percent-limit=1", "-i", path],
+                stdout=subprocess.PIPE,
+                text=True,
+                check=True,
+            ).stdout
             table.text(kind, [" ".join(line.split()) for line in told.splitlines() if line.strip()][:25])
 
 
-PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
-         "restart": restart, "failover": large.failover, "results": large.results, "schedules": large.schedules, "width": width, "wide": wide.wide,
-         "realwork": realwork.realwork,
-         "array": arrays.array, "million": arrays.million, "console": timings.console, "timings": timings.timings,
-         "peers": peers, "profile": profile}
-ASKED_FOR = {"profile"}     # not in --all
+PARTS = {
+    "throughput": throughput,
+    "ensemble": ensemble,
+    "processes": processes,
+    "latency": latency,
+    "neighbour": neighbour,
+    "depth": depth,
+    "restart": restart,
+    "failover": large.failover,
+    "results": large.results,
+    "schedules": large.schedules,
+    "width": width,
+    "wide": wide.wide,
+    "realwork": realwork.realwork,
+    "array": arrays.array,
+    "million": arrays.million,
+    "console": timings.console,
+    "timings": timings.timings,
+    "peers": peers,
+    "profile": profile,
+}
+ASKED_FOR = {"profile"}  # not in --all

@@ -38,11 +38,21 @@ from harness.zkserver import wait_until  # noqa: E402
 
 PAYLOAD = b"x" * 300
 CONSUMERS = 2
-AHEAD = 500         # items that wait: nobody runs dry, and no list gets long
-BATCH = 50          # sent together by those that can
+AHEAD = 500  # items that wait: nobody runs dry, and no list gets long
+BATCH = 50  # sent together by those that can
 JAVA = "/usr/share/java/"
-CURATOR = [JAVA + name + ".jar" for name in ("curator-recipes", "curator-framework", "curator-client", "guava", "zookeeper",
-                                             "slf4j-api", "slf4j-nop")]
+CURATOR = [
+    JAVA + name + ".jar"
+    for name in (
+        "curator-recipes",
+        "curator-framework",
+        "curator-client",
+        "guava",
+        "zookeeper",
+        "slf4j-api",
+        "slf4j-nop",
+    )
+]
 
 # servers: of ZooKeeper; folder: on the disk that is measured; seconds: to measure at most, starting comes on top.
 Context = collections.namedtuple("Context", "servers folder seconds")
@@ -57,7 +67,7 @@ class Crew:
         self.folder = tempfile.mkdtemp(prefix="peer-", dir=context.folder)
         self.seconds = context.seconds
         self.pids = []
-        self.room = multiprocessing.Semaphore(AHEAD)            # producers take it, consumers give it back
+        self.room = multiprocessing.Semaphore(AHEAD)  # producers take it, consumers give it back
         self.taken = multiprocessing.RawArray("q", CONSUMERS)
 
     def __enter__(self):
@@ -70,7 +80,7 @@ class Crew:
             while not has_ended(pid) and time.monotonic() < deadline:
                 time.sleep(0.01)
             try:
-                os.killpg(pid, signal.SIGKILL)      # still its own: nobody has waited for it yet
+                os.killpg(pid, signal.SIGKILL)  # still its own: nobody has waited for it yet
             except ProcessLookupError:
                 pass
             os.waitpid(pid, 0)
@@ -84,7 +94,7 @@ class Crew:
             return pid
         try:
             os.setsid()
-            ctypes.CDLL(None).prctl(1, signal.SIGKILL)      # PR_SET_PDEATHSIG: whatever ends us ends it
+            ctypes.CDLL(None).prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG: whatever ends us ends it
             for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
                 signal.signal(number, signal.SIG_DFL)
             log = os.open(self.folder + "/log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -128,6 +138,7 @@ class Crew:
         def begun():
             self.check()
             return count() > 0
+
         wait_until(begun, 20, "the first cycle")
         for share in (1 / 3, 2 / 3):
             begin, before = time.monotonic(), count()
@@ -163,19 +174,23 @@ def listens(address):
 
 def absent(*needs):
     """A function that says which of these is missing: programs, files, modules of Python ("python3: redis")."""
+
     def there(need):
         if need.startswith("python3: "):
             return importlib.util.find_spec(need[9:]) is not None
         return os.path.exists(need) if need.startswith("/") else shutil.which(need) is not None
+
     return lambda: next((need for need in needs if not there(need)), None)
 
 
 # ---- on ZooKeeper ----
 
+
 def kazoo_client(context):
     """Whoever finds an item taken by the other consumer looks for the next at once; the default waits for a tenth of a
     second."""
     from kazoo.client import KazooClient
+
     client = KazooClient(context.servers, command_retry={"max_tries": -1, "delay": 0, "max_delay": 0})
     client.start()
     return client
@@ -191,6 +206,7 @@ def kazoo_rate(context, put, take):
         def forever():
             while True:
                 put_some()
+
         # An answer takes a write to the disk: several threads keep one producer from waiting for each.
         threads = [threading.Thread(target=forever) for _ in range(8)]
         for thread in threads:
@@ -224,11 +240,13 @@ def kazoo_queue(context):
         def put_one():
             crew.take_room()
             queue.put(PAYLOAD)
+
         return put_one
 
     def take(client, path):
         queue = client.Queue(path)
         return lambda: queue.get() is not None
+
     return kazoo_rate(context, put, take)
 
 
@@ -239,24 +257,40 @@ def kazoo_locking_queue(context):
         def put_some():
             crew.take_room(BATCH)
             queue.put_all([PAYLOAD] * BATCH)
+
         return put_some
 
     def take(client, path):
         queue = client.LockingQueue(path)
         return lambda: queue.get(1) is not None and queue.consume()
+
     return kazoo_rate(context, put, take)
 
 
 def curator(context, *options):
     with tempfile.TemporaryDirectory(prefix="peer-", dir=context.folder) as folder:
         subprocess.run(["javac", "-cp", ":".join(CURATOR), "-d", folder, HERE + "/CuratorQueue.java"], check=True)
-        done = subprocess.run(["java", "-cp", ":".join([folder, *CURATOR]), "CuratorQueue", context.servers,
-                               str(context.seconds), str(len(PAYLOAD)), str(CONSUMERS), str(AHEAD), *options],
-                              stdout=subprocess.PIPE, check=True)
+        done = subprocess.run(
+            [
+                "java",
+                "-cp",
+                ":".join([folder, *CURATOR]),
+                "CuratorQueue",
+                context.servers,
+                str(context.seconds),
+                str(len(PAYLOAD)),
+                str(CONSUMERS),
+                str(AHEAD),
+                *options,
+            ],
+            stdout=subprocess.PIPE,
+            check=True,
+        )
         return float(done.stdout)
 
 
 # ---- servers of their own ----
+
 
 def beanstalkd(context):
     def produce(crew, address):
@@ -291,7 +325,17 @@ def beanstalkd(context):
 
 
 # Packets of gearmand's protocol.
-CAN_DO, PRE_SLEEP, NOOP, JOB_CREATED, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG = 1, 4, 6, 8, 9, 10, 11, 13, 18
+CAN_DO, PRE_SLEEP, NOOP, JOB_CREATED, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG = (
+    1,
+    4,
+    6,
+    8,
+    9,
+    10,
+    11,
+    13,
+    18,
+)
 
 
 def gearman_packet(kind, *words):
@@ -345,8 +389,24 @@ def nothing(payload):
 def redis_server(crew):
     """Every answer waits for the disk. Returns the path of its socket."""
     path = crew.folder + "/redis"
-    crew.serve(["redis-server", "--port", "0", "--unixsocket", path, "--dir", crew.folder, "--save", "", "--appendonly", "yes",
-                "--appendfsync", "always"], path)
+    crew.serve(
+        [
+            "redis-server",
+            "--port",
+            "0",
+            "--unixsocket",
+            path,
+            "--dir",
+            crew.folder,
+            "--save",
+            "",
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            "always",
+        ],
+        path,
+    )
     return path
 
 
@@ -354,6 +414,7 @@ def rq(context, worker_class="Worker"):
     def produce(path):
         import redis
         from rq import Queue
+
         queue = Queue(connection=redis.Redis(unix_socket_path=path))
         while True:
             if queue.count < AHEAD:
@@ -364,11 +425,13 @@ def rq(context, worker_class="Worker"):
     def consume(path):
         import redis
         import rq.worker
+
         connection = redis.Redis(unix_socket_path=path)
         getattr(rq.worker, worker_class)(["default"], connection=connection).work(logging_level="WARNING")
 
     import redis
     from rq.registry import FinishedJobRegistry
+
     with Crew(context) as crew:
         path = redis_server(crew)
         crew.start(produce, path)
@@ -382,12 +445,14 @@ def rq(context, worker_class="Worker"):
 def celery(context):
     def application(path):
         from celery import Celery
+
         app = Celery("peers", broker="redis+socket://" + path, backend="redis+socket://" + path)
-        app.conf.worker_prefetch_multiplier = 100       # as its manual advises for short tasks
+        app.conf.worker_prefetch_multiplier = 100  # as its manual advises for short tasks
         return app, app.task(name="nothing")(nothing)
 
     def produce(path):
         import redis
+
         app, task = application(path)
         connection = redis.Redis(unix_socket_path=path)
         with app.producer_pool.acquire() as producer:
@@ -399,19 +464,30 @@ def celery(context):
                     time.sleep(0.01)
 
     def consume(path):
-        application(path)[0].worker_main(["worker", "--pool=prefork", "--concurrency=%d" % CONSUMERS, "--loglevel=WARNING",
-                                          "--without-gossip", "--without-mingle", "--without-heartbeat"])
+        application(path)[0].worker_main(
+            [
+                "worker",
+                "--pool=prefork",
+                "--concurrency=%d" % CONSUMERS,
+                "--loglevel=WARNING",
+                "--without-gossip",
+                "--without-mingle",
+                "--without-heartbeat",
+            ]
+        )
 
     import redis
+
     with Crew(context) as crew:
         path = redis_server(crew)
         crew.start(produce, path)
         crew.start(consume, path)
         with redis.Redis(unix_socket_path=path) as connection:
-            return crew.rate(lambda: connection.dbsize())       # each result is a key
+            return crew.rate(lambda: connection.dbsize())  # each result is a key
 
 
 # ---- that start a process for each ----
+
 
 def task_spooler(context):
     """Rounds: its list is cleared between them, since it gets slow with all that have ended."""
@@ -425,7 +501,7 @@ def task_spooler(context):
                 count += 100
             return count / (time.monotonic() - begin)
         finally:
-            subprocess.run(["tsp", "-K"], env=environment, check=False)     # ends the server behind this socket
+            subprocess.run(["tsp", "-K"], env=environment, check=False)  # ends the server behind this socket
 
 
 def gnu_parallel(context):
@@ -433,8 +509,9 @@ def gnu_parallel(context):
     with tempfile.TemporaryDirectory(prefix="peer-", dir=context.folder) as folder:
         environment = dict(os.environ, HOME=folder, TMPDIR=folder, PARALLEL_SHELL="/bin/sh")
         count, begin = 0, time.monotonic()
-        with subprocess.Popen(["parallel", "-j4", "true"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, env=environment,
-                              bufsize=0) as process:
+        with subprocess.Popen(
+            ["parallel", "-j4", "true"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, env=environment, bufsize=0
+        ) as process:
             while time.monotonic() < begin + context.seconds:
                 process.stdin.write(PAYLOAD + b"\n")
                 count += 1
@@ -451,7 +528,9 @@ PEERS = (
     Peer("kazoo Queue", "an item is lost with its consumer", absent("python3: kazoo"), kazoo_queue),
     Peer("kazoo LockingQueue", "at least once", absent("python3: kazoo"), kazoo_locking_queue),
     Peer("Curator DistributedQueue", "an item is lost with its consumer", CURATOR_NEEDS, curator),
-    Peer("Curator DistributedQueue, lockPath", "at least once", CURATOR_NEEDS, lambda context: curator(context, "lock")),
+    Peer(
+        "Curator DistributedQueue, lockPath", "at least once", CURATOR_NEEDS, lambda context: curator(context, "lock")
+    ),
     Peer("beanstalkd -f0", "at least once, one machine", absent("beanstalkd"), beanstalkd),
     Peer("gearmand", "one machine, in memory", absent("gearmand"), gearmand),
     Peer("celery on redis", "a task is lost with its worker, results, one broker", CELERY_NEEDS, celery),
@@ -459,7 +538,12 @@ PEERS = (
     Peer("rq on redis, SimpleWorker", "results, one broker", RQ_NEEDS, lambda context: rq(context, "SimpleWorker")),
     Peer("task-spooler", "one machine, in memory, a process for each", absent("tsp"), task_spooler),
     Peer("GNU parallel", "no queue, a process for each", absent("parallel"), gnu_parallel),
-    Peer("Slurm (published)", "validated at 500 jobs/s sustained by its makers, not measured here", absent(), lambda context: 500.0),
+    Peer(
+        "Slurm (published)",
+        "validated at 500 jobs/s sustained by its makers, not measured here",
+        absent(),
+        lambda context: 500.0,
+    ),
 )
 
 
@@ -475,7 +559,7 @@ def measure(peer, context):
         return None, False
     try:
         return peer.measure(context), False
-    except Exception as error:      # the others can still be measured
+    except Exception as error:  # the others can still be measured
         say("%s: failed: %s: %s" % (peer.name, type(error).__name__, error))
         return None, True
 
@@ -491,21 +575,26 @@ def servers_of(address, folder):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="whole cycles a second of other queues; packages: etc/packaging/install-packages bench")
+    parser = argparse.ArgumentParser(
+        description="whole cycles a second of other queues; packages: etc/packaging/install-packages bench"
+    )
     parser.add_argument("--zk", metavar="SERVERS", help="ZooKeeper for those that need it; default: one of our own")
     parser.add_argument("--seconds", type=float, default=6, help="to measure each; default: 6")
     parser.add_argument("--folder", default="/var/tmp", help="on the disk to measure; default: /var/tmp")
     parser.add_argument("--json", action="store_true", help="print one JSON object in the end")
     parser.add_argument("names", metavar="NAME", nargs="*", help="a part of a peer's name; default: all")
     options = parser.parse_args()
-    chosen = [peer for peer in PEERS
-              if not options.names or any(name.lower() in peer.name.lower() for name in options.names)]
+    chosen = [
+        peer for peer in PEERS if not options.names or any(name.lower() in peer.name.lower() for name in options.names)
+    ]
     if not chosen:
         parser.error("no such peer; there are: " + ", ".join(peer.name for peer in PEERS))
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(1))
     rates, failures = {}, 0
-    with tempfile.TemporaryDirectory(prefix="zkq-peers-", dir=options.folder) as folder, servers_of(options.zk, folder) as servers:
+    with tempfile.TemporaryDirectory(prefix="zkq-peers-", dir=options.folder) as folder, servers_of(
+        options.zk, folder
+    ) as servers:
         for peer in chosen:
             rate, failed = measure(peer, Context(servers, folder, options.seconds))
             failures += failed

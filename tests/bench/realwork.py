@@ -26,10 +26,10 @@ SLOTS = 4
 READERS = 16
 PROJECT_DIRECTORIES, PROJECT_FILES = 9, 135
 SCRIPTS = {"say.sh": "echo $1", "convert.sh": "mkdir -p out; tr a-z A-Z <$1 >out/${1##*/}"}
-IDENTIFY = "stat -L -c '%s %i %w' big"      # the inode and the time of birth distinguish the copies of a file
+IDENTIFY = "stat -L -c '%s %i %w' big"  # the inode and the time of birth distinguish the copies of a file
 SIZES = {"members": 10000, "mebibytes": 256, "rounds": 3}
 QUICK_SIZES = {"members": 200, "mebibytes": 32, "rounds": 1}
-OPTIONS = {}    # those of run that replace SIZES, and "rows"
+OPTIONS = {}  # those of run that replace SIZES, and "rows"
 
 # zkq and reference are shell commands, and vine is an array of tasks for taskvine.py, or None. prepare() is called
 # before each run, and check() after each one except for the reference, with its output. check() may return a number to
@@ -69,8 +69,15 @@ class Work:
         self.write_big()
 
     def shell(self, command):
-        return subprocess.run(command, shell=True, check=True, env=self.arena.environment, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, text=True).stdout
+        return subprocess.run(
+            command,
+            shell=True,
+            check=True,
+            env=self.arena.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
+        ).stdout
 
     def check_numbers(self, output):
         assert sorted(map(int, output.split())) == list(self.numbers), output[:200]
@@ -121,35 +128,95 @@ class Work:
         hash_and_write = "openssl sha256 big && dd if=big of=copy bs=8M conv=fsync status=none"
         move = "mv %s made" % os.path.abspath("source")
         return {
-            "script": Row(count + " x a script", "zkq run -q " + array,
-                          [("./say.sh %d" % number, ["say.sh"], []) for number in self.numbers],
-                          "xargs", xargs, 1.5, lambda: None, self.check_numbers),
-            "project": Row("%s x a script with a project of %d files" % (count, PROJECT_FILES), "zkq run -q --send project " + array,
-                           [("./say.sh %d" % number, ["say.sh", "project"], []) for number in self.numbers],
-                           "xargs", xargs, 2, lambda: None, self.check_numbers),
-            "convert": Row(count + " x one file of 10 kB in, and one out",
-                           "find in -type f | zkq run -q --each - --send {} --return 'out/{/}' ./convert.sh {}",
-                           [("./convert.sh in/%d" % number, ["convert.sh", "in/%d" % number], ["out/%d" % number])
-                            for number in self.numbers],
-                           "xargs", "find in -type f | xargs -P%d -n1 ./convert.sh" % SLOTS, 2.5, self.write_inputs, self.check_converted),
-            "cached": Row("%d tasks get %s that the worker has" % (READERS, size), "zkq run -q --send " + read_big,
-                          [(IDENTIFY, ["big"], [])] * READERS, "%d x cp" % SLOTS, copies, None,
-                          lambda: self.shell("rm -f copy*"), self.count_copies),
-            "share": Row("%d tasks share %s that the worker has" % (READERS, size), "zkq run -q --share " + read_big,
-                         [(IDENTIFY, ["big"], [])] * READERS, "openssl sha256", "openssl sha256 big", None,
-                         lambda: None, self.count_copies),
-            "send": Row("send " + size, "zkq run -q --send big -- " + IDENTIFY, [(IDENTIFY, ["big"], [])],
-                        "openssl sha256, dd", hash_and_write, 3, self.write_big, self.check_size),
-            "return": Row("return " + size, "zkq run -q --return made -- " + move, [(move, [], ["made"])],
-                          "openssl sha256, dd", hash_and_write, 3, self.write_source, lambda _: self.shell("cmp big made") or None),
-            "resend": Row("submit %s again, unchanged" % size, "zkq submit -q --hold --send big true", None,
-                          "openssl sha256", "openssl sha256 big", 1.5, self.upload_big, self.check_nothing_sent),
+            "script": Row(
+                count + " x a script",
+                "zkq run -q " + array,
+                [("./say.sh %d" % number, ["say.sh"], []) for number in self.numbers],
+                "xargs",
+                xargs,
+                1.5,
+                lambda: None,
+                self.check_numbers,
+            ),
+            "project": Row(
+                "%s x a script with a project of %d files" % (count, PROJECT_FILES),
+                "zkq run -q --send project " + array,
+                [("./say.sh %d" % number, ["say.sh", "project"], []) for number in self.numbers],
+                "xargs",
+                xargs,
+                2,
+                lambda: None,
+                self.check_numbers,
+            ),
+            "convert": Row(
+                count + " x one file of 10 kB in, and one out",
+                "find in -type f | zkq run -q --each - --send {} --return 'out/{/}' ./convert.sh {}",
+                [
+                    ("./convert.sh in/%d" % number, ["convert.sh", "in/%d" % number], ["out/%d" % number])
+                    for number in self.numbers
+                ],
+                "xargs",
+                "find in -type f | xargs -P%d -n1 ./convert.sh" % SLOTS,
+                2.5,
+                self.write_inputs,
+                self.check_converted,
+            ),
+            "cached": Row(
+                "%d tasks get %s that the worker has" % (READERS, size),
+                "zkq run -q --send " + read_big,
+                [(IDENTIFY, ["big"], [])] * READERS,
+                "%d x cp" % SLOTS,
+                copies,
+                None,
+                lambda: self.shell("rm -f copy*"),
+                self.count_copies,
+            ),
+            "share": Row(
+                "%d tasks share %s that the worker has" % (READERS, size),
+                "zkq run -q --share " + read_big,
+                [(IDENTIFY, ["big"], [])] * READERS,
+                "openssl sha256",
+                "openssl sha256 big",
+                None,
+                lambda: None,
+                self.count_copies,
+            ),
+            "send": Row(
+                "send " + size,
+                "zkq run -q --send big -- " + IDENTIFY,
+                [(IDENTIFY, ["big"], [])],
+                "openssl sha256, dd",
+                hash_and_write,
+                3,
+                self.write_big,
+                self.check_size,
+            ),
+            "return": Row(
+                "return " + size,
+                "zkq run -q --return made -- " + move,
+                [(move, [], ["made"])],
+                "openssl sha256, dd",
+                hash_and_write,
+                3,
+                self.write_source,
+                lambda _: self.shell("cmp big made") or None,
+            ),
+            "resend": Row(
+                "submit %s again, unchanged" % size,
+                "zkq submit -q --hold --send big true",
+                None,
+                "openssl sha256",
+                "openssl sha256 big",
+                1.5,
+                self.upload_big,
+                self.check_nothing_sent,
+            ),
         }
 
 
 ROWS = "script", "project", "convert", "cached", "share", "send", "return", "resend"
 MUST_BEAT_VINE = "script", "project", "convert"
-MOST_COPIES = {"cached": SLOTS, "share": 1}     # these rows begin with a run that fills the caches
+MOST_COPIES = {"cached": SLOTS, "share": 1}  # these rows begin with a run that fills the caches
 
 
 @contextlib.contextmanager
@@ -158,13 +225,24 @@ def start_vine(table):
     worker = shutil.which("vine_worker")
     unshare = ["unshare", "--net"] + (["--map-root-user"] if os.geteuid() else [])
     if not worker or subprocess.run(unshare + ["true"], check=False).returncode != 0:
-        table.text("TaskVine is skipped", ["it needs a network namespace, to stay on loopback" if worker else
-                                           "vine_worker is not on the PATH; install ndcctools from conda-forge"])
+        table.text(
+            "TaskVine is skipped",
+            [
+                "it needs a network namespace, to stay on loopback"
+                if worker
+                else "vine_worker is not on the PATH; install ndcctools from conda-forge"
+            ],
+        )
         yield None
         return
     script = os.path.join(HERE, "taskvine.py")
-    with subprocess.Popen(unshare + [os.path.dirname(os.path.realpath(worker)) + "/python", script, str(SLOTS)],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        unshare + [os.path.dirname(os.path.realpath(worker)) + "/python", script, str(SLOTS)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as process:
+
         def run_tasks(tasks):
             order(process, json.dumps(tasks))
             return json.loads(read_line(process))
@@ -206,8 +284,12 @@ def run_row(table, name, row, shell, vine, rounds):
         table.add(system, seconds[system], "s")
         table.add("  CPU time", statistics.median(run[system][1] for run in runs), "s")
     if name in MOST_COPIES:
-        table.add("different files that the tasks of zkq saw", max(run["zkq"][2] for run in runs), most=MOST_COPIES[name])
-    table.ratio("%s: zkq ÷ %s" % (name, row.reference_name), seconds["zkq"] / seconds[row.reference_name], LOWER, row.goal)
+        table.add(
+            "different files that the tasks of zkq saw", max(run["zkq"][2] for run in runs), most=MOST_COPIES[name]
+        )
+    table.ratio(
+        "%s: zkq ÷ %s" % (name, row.reference_name), seconds["zkq"] / seconds[row.reference_name], LOWER, row.goal
+    )
     if "TaskVine" in seconds and name in MUST_BEAT_VINE:
         table.ratio("%s: zkq ÷ TaskVine" % name, seconds["zkq"] / seconds["TaskVine"], LOWER, 1)
 

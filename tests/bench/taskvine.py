@@ -49,14 +49,26 @@ def serve(vine, manager, replies):
 
 
 def main():
-    replies = os.fdopen(os.dup(1), "w")     # TaskVine prints notices on standard output
+    replies = os.fdopen(os.dup(1), "w")  # TaskVine prints notices on standard output
     os.dup2(2, 1)
     isolate()
     import ndcctools.taskvine as vine
+
     manager = vine.Manager(0, run_info_path=os.path.abspath("vine-manager"))
-    with subprocess.Popen([os.path.dirname(sys.executable) + "/vine_worker", "--parent-death", "--cores=" + sys.argv[1],
-                           "--idle-timeout=86400", "--workspace=" + os.path.abspath("vine-worker"), "127.0.0.1", str(manager.port)],
-                          stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as worker:
+    with subprocess.Popen(
+        [
+            os.path.dirname(sys.executable) + "/vine_worker",
+            "--parent-death",
+            "--cores=" + sys.argv[1],
+            "--idle-timeout=86400",
+            "--workspace=" + os.path.abspath("vine-worker"),
+            "127.0.0.1",
+            str(manager.port),
+        ],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    ) as worker:
         try:
             serve(vine, manager, replies)
         finally:

@@ -33,10 +33,10 @@ def measure_first_text_ms(cluster, page, restart):
         page.driver.get("about:blank")
         cluster.web.terminate()
         cluster.web = start_web(cluster, port=cluster.web.port, name="web%d" % len(cluster.daemons))
-        page.driver.get(cluster.web.link)       # a restart ends all sessions
+        page.driver.get(cluster.web.link)  # a restart ends all sessions
     else:
         page.open("/")
-    elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
+    elapsed = page.run("return firstText")  # polling would compete with the page for the CPU
     assert "92,800 waiting" in page.text()
     page.settle()
     return elapsed
@@ -86,7 +86,7 @@ def timings(table, quick):
     for case in find_timed_tests():
         figures.clear()
         with contextlib.redirect_stdout(sys.stderr):
-            result = unittest.TestSuite([case]).run(unittest.TestResult())     # a suite also runs setUpClass()
+            result = unittest.TestSuite([case]).run(unittest.TestResult())  # a suite also runs setUpClass()
         table.part(case.id())
         for what, value, unit, most in figures:
             table.add(what, value, unit, most=most)

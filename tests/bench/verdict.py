@@ -17,7 +17,7 @@ import statistics
 BASELINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "baselines.json")
 TOLERANCE = 0.3
 RUNS = 3
-HIGHER, LOWER = "higher", "lower"   # which values of a ratio are better
+HIGHER, LOWER = "higher", "lower"  # which values of a ratio are better
 RECORD_HELP = "run %d times, and write the median of each ratio to baselines.json for this processor" % RUNS
 
 Ratio = collections.namedtuple("Ratio", "value better")
@@ -27,7 +27,9 @@ Run = collections.namedtuple("Run", "ratios missed_goals")
 
 def read_processor_model():
     with open("/proc/cpuinfo", encoding="utf-8") as file:
-        return next((line.partition(":")[2].strip() for line in file if line.startswith("model name")), os.uname().machine)
+        return next(
+            (line.partition(":")[2].strip() for line in file if line.startswith("model name")), os.uname().machine
+        )
 
 
 def is_acceptable(ratio, baseline):
@@ -42,18 +44,25 @@ def check(measure, baselines):
     """Calls measure() until each ratio has been acceptable once, at most RUNS times. Returns the failures and the last
     Run."""
     runs = [measure()]
-    failures = ["%s has no baseline; record one with --record" % name for name in runs[0].ratios if name not in baselines]
+    failures = [
+        "%s has no baseline; record one with --record" % name for name in runs[0].ratios if name not in baselines
+    ]
 
     def worse():
-        return [name for name in runs[0].ratios
-                if name in baselines and not any(is_acceptable(run.ratios.get(name), baselines[name]) for run in runs)]
+        return [
+            name
+            for name in runs[0].ratios
+            if name in baselines and not any(is_acceptable(run.ratios.get(name), baselines[name]) for run in runs)
+        ]
 
     while worse() and len(runs) < RUNS:
         runs.append(measure())
     for name in worse():
         values = ", ".join("%.3g" % run.ratios[name].value if name in run.ratios else "nothing" for run in runs)
-        failures.append("%s is more than %.0f %% worse than its baseline of %g in each run: %s" % (
-            name, 100 * TOLERANCE, baselines[name], values))
+        failures.append(
+            "%s is more than %.0f %% worse than its baseline of %g in each run: %s"
+            % (name, 100 * TOLERANCE, baselines[name], values)
+        )
     return failures, runs[-1]
 
 
@@ -85,7 +94,7 @@ def judge(benchmarks, is_recording=False, path=BASELINES, out=None):
     if missed_goals:
         print("\nGoals that are not reached, which is no failure:", *missed_goals, sep="\n  ", file=out)
     for text in failures:
-        print("cause: " + text, file=out)   # tests/run repeats these lines in its summary
+        print("cause: " + text, file=out)  # tests/run repeats these lines in its summary
     if failures and model not in sections:
         print("cause: the baselines are not from this processor (%s); see tests/bench/RESULTS.md" % model, file=out)
     return 1 if failures else 0

@@ -35,9 +35,19 @@ class Verdict(unittest.TestCase):
 
     def test_only_three_bad_runs_fail(self):
         for better, values, status in (
-                (HIGHER, [7.1], 0), (HIGHER, [99], 0), (HIGHER, [6.9, 7.1], 0), (HIGHER, [1, 1, 7.1], 0), (HIGHER, [6.9] * 3, 1),
-                (LOWER, [12.9], 0), (LOWER, [1], 0), (LOWER, [99, 99, 12.9], 0), (LOWER, [13.1] * 3, 1),
-                (LOWER, [math.nan] * 3, 1), (HIGHER, [math.inf] * 3, 1), (HIGHER, [1, None, None], 1)):
+            (HIGHER, [7.1], 0),
+            (HIGHER, [99], 0),
+            (HIGHER, [6.9, 7.1], 0),
+            (HIGHER, [1, 1, 7.1], 0),
+            (HIGHER, [6.9] * 3, 1),
+            (LOWER, [12.9], 0),
+            (LOWER, [1], 0),
+            (LOWER, [99, 99, 12.9], 0),
+            (LOWER, [13.1] * 3, 1),
+            (LOWER, [math.nan] * 3, 1),
+            (HIGHER, [math.inf] * 3, 1),
+            (HIGHER, [1, None, None], 1),
+        ):
             with self.subTest(better=better, values=values):
                 self.assertEqual(self.judge({"a": {"r": 10}}, a=self.runs(*values, better=better)), status)
                 self.assertEqual("cause: a: r is more than 30 % worse" in self.output, bool(status))
@@ -60,7 +70,12 @@ class Verdict(unittest.TestCase):
         self.assertRegex(self.output, "Goals that are not reached.*\n  a: r is 10, not 20\n")
 
     def test_baseline_of_this_processor_comes_first(self):
-        for own, values, status in ({"r": 1}, [1], 0), ({"r": 100}, [10] * 3, 1), ({"s": 1}, [1] * 3, 1), ({"s": 1}, [10], 0):
+        for own, values, status in (
+            ({"r": 1}, [1], 0),
+            ({"r": 100}, [10] * 3, 1),
+            ({"s": 1}, [1] * 3, 1),
+            ({"s": 1}, [10], 0),
+        ):
             self.assertEqual(self.judge({"a": {"r": 10}}, own={"a": own}, a=self.runs(*values)), status)
 
     def test_record_keeps_other_baselines(self):

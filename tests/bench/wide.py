@@ -13,7 +13,7 @@ from arena import Arena, family
 
 TRUE = '{"argv":["true"]}'
 BATCH = 100
-ROUNDS = 2      # the server and the workers are cold in the first
+ROUNDS = 2  # the server and the workers are cold in the first
 
 
 def read(path):
@@ -38,7 +38,7 @@ def read_usage(kinds):
             try:
                 cpu_ns, _, time_slices = map(int, read(path).split())
             except OSError:
-                continue    # the thread has exited
+                continue  # the thread has exited
             cpu_us[kind] += cpu_ns / 1000
             switches[kind] += time_slices
         if kind == "runner":
@@ -52,7 +52,9 @@ def run_round(arena, count):
     kinds = list_processes(arena)
     before = read_usage(kinds)
     result = arena.load("tasks", count, 1, BATCH, count, TRUE, 0)
-    return result, *({kind: (end[kind] - start[kind]) / count for kind in end} for start, end in zip(before, read_usage(kinds)))
+    return result, *(
+        {kind: (end[kind] - start[kind]) / count for kind in end} for start, end in zip(before, read_usage(kinds))
+    )
 
 
 def medians(rows):

@@ -15,7 +15,7 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 with open(SOURCE + "/include/zkq.h", encoding="utf-8") as header:
     ERRORS = dict(re.findall(r"\bZKQ_(E[A-Z]+) = (-\d+)", header.read()))
 
-EXIT_UNUSED = 99    # See inject.c.
+EXIT_UNUSED = 99  # See inject.c.
 
 failures = []
 checks = 0
@@ -30,8 +30,14 @@ def program(build, name):
 def environment(build, inherited):
     """Returns a minimal environment. Only PATH and the sanitizer options are inherited."""
     kept = {name: value for name, value in inherited.items() if name.startswith(("ASAN_", "LSAN_", "UBSAN_"))}
-    return dict(kept, PATH=inherited["PATH"], LD_LIBRARY_PATH=os.path.abspath(build + "/.libs"), TZ="UTC", HOME="/",
-                ZKQ_CONFIG="/dev/null")
+    return dict(
+        kept,
+        PATH=inherited["PATH"],
+        LD_LIBRARY_PATH=os.path.abspath(build + "/.libs"),
+        TZ="UTC",
+        HOME="/",
+        ZKQ_CONFIG="/dev/null",
+    )
 
 
 def execute(build, arguments, env, inject="", stdin="", redirect="", columns=0, until="", **more):
@@ -49,7 +55,7 @@ def execute(build, arguments, env, inject="", stdin="", redirect="", columns=0, 
     if columns:
         return on_terminal(command, dict(env, COLUMNS=str(columns), TERM="xterm"), until.encode(), stdin.encode())
     stdin = stdin.encode() if isinstance(stdin, str) else stdin
-    if isinstance(stdin, bytes) and 0 < len(stdin) <= 4096:     # Already in the pipe when the command starts.
+    if isinstance(stdin, bytes) and 0 < len(stdin) <= 4096:  # Already in the pipe when the command starts.
         reader, writer = os.pipe()
         os.write(writer, stdin)
         os.close(writer)
@@ -78,7 +84,7 @@ def on_terminal(command, env, until, typed):
                 shown += part
                 if until and until in shown:
                     process.kill()
-        except OSError:     # Linux reports the end of a terminal as EIO.
+        except OSError:  # Linux reports the end of a terminal as EIO.
             pass
     os.close(master)
     return subprocess.CompletedProcess(command, process.returncode, shown, b"")
@@ -93,14 +99,17 @@ def expect(title, done, code=0, out=None, err=None, out_has=(), err_has=()):
     for name, text, whole, parts in (("stdout", stdout, out, out_has), ("stderr", stderr, err, err_has)):
         if whole is not None and text != whole:
             wrong.append("%s is not %r" % (name, whole[:2000]))
-        wrong += ["%s has no %r" % (name, part) for part in ([parts] if isinstance(parts, str) else parts)
-                  if part not in text]
+        wrong += [
+            "%s has no %r" % (name, part) for part in ([parts] if isinstance(parts, str) else parts) if part not in text
+        ]
     wrong += schema.output_problems(stdout)
     if "Sanitizer" in stderr or "runtime error:" in stderr:
         wrong.append("a sanitizer reported an error")
     if wrong:
-        failures.append("line %d: %s: %s\nstdout: %r\nstderr: %r" % (
-            sys._getframe(1).f_lineno, title, "; ".join(wrong), stdout[:2000], stderr[:2000]))
+        failures.append(
+            "line %d: %s: %s\nstdout: %r\nstderr: %r"
+            % (sys._getframe(1).f_lineno, title, "; ".join(wrong), stdout[:2000], stderr[:2000])
+        )
 
 
 def table(run, rows):

@@ -6,7 +6,7 @@ import os
 
 try:
     import jsonschema
-except ImportError:     # "make check" must work without it. tests/integration/library/test_methods.py is then skipped.
+except ImportError:  # "make check" must work without it. tests/integration/library/test_methods.py is then skipped.
     jsonschema = None
 
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -75,8 +75,10 @@ def validator(method, part):
 def problems(method, part, value):
     """Returns a list of messages, which is empty if the value is valid."""
     errors = [jsonschema.exceptions.best_match([error]) for error in validator(method, part).iter_errors(value)]
-    return ["%s of %s: %s: %.300s" % (part, method, "/".join(map(str, error.absolute_path)), error.message)
-            for error in errors]
+    return [
+        "%s of %s: %s: %.300s" % (part, method, "/".join(map(str, error.absolute_path)), error.message)
+        for error in errors
+    ]
 
 
 def line_problems(value):
@@ -96,5 +98,9 @@ def line_problems(value):
 def output_problems(output):
     """Validates the lines of a command's output that are replies or items. Very long lines would take too long."""
     lines = output.split("\n") if jsonschema else ()
-    return [problem for line in lines if line.startswith('{"schema":"zkq.') and len(line) <= 100000
-            for problem in line_problems(json.loads(line))]
+    return [
+        problem
+        for line in lines
+        if line.startswith('{"schema":"zkq.') and len(line) <= 100000
+        for problem in line_problems(json.loads(line))
+    ]

@@ -10,8 +10,22 @@ import subprocess
 SCRIPTS = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))) + "/etc/completion"
 SECONDS = 12
 # Each name must arrive unchanged. If the shell evaluates one of them, it creates the file "hacked".
-AWKWARD = ["a b", "it's", 'say "x" y', "$(touch hacked)", "`touch hacked`", "'; touch hacked; 'x", '"; touch hacked; "x',
-           "$HOME", "!!x", "a;b|c&d>e", "k=v:w@h", "{a,b}", "#c ~", "é"]
+AWKWARD = [
+    "a b",
+    "it's",
+    'say "x" y',
+    "$(touch hacked)",
+    "`touch hacked`",
+    "'; touch hacked; 'x",
+    '"; touch hacked; "x',
+    "$HOME",
+    "!!x",
+    "a;b|c&d>e",
+    "k=v:w@h",
+    "{a,b}",
+    "#c ~",
+    "é",
+]
 # The function "words" prints its arguments, so that a test sees the line as a program would receive it.
 WORDS = r"""words() { printf '<<<'; printf '%s\037' "$@"; printf '>>>\n'; }"""
 SHELLS = {
@@ -22,8 +36,15 @@ SHELLS = {
 
 def candidates(environment, *words, following=0):
     """Runs the program words[0] as the scripts do. Returns the action and {candidate: description}."""
-    done = subprocess.run([words[0], "--complete=%d" % following, *words[1:]], env=environment, capture_output=True,
-                          text=True, stdin=subprocess.DEVNULL, timeout=SECONDS, check=False)
+    done = subprocess.run(
+        [words[0], "--complete=%d" % following, *words[1:]],
+        env=environment,
+        capture_output=True,
+        text=True,
+        stdin=subprocess.DEVNULL,
+        timeout=SECONDS,
+        check=False,
+    )
     if done.returncode != 0 or done.stderr:
         raise AssertionError("%r: exit %d: %s" % (words, done.returncode, done.stderr))
     first, *lines = done.stdout.split("\n")
@@ -35,13 +56,25 @@ class Shell:
 
     def __init__(self, name, environment, directory):
         command, load = SHELLS[name]
-        self.screen = ""    # what the terminal showed for the last line
+        self.screen = ""  # what the terminal showed for the last line
         self.pid, self.terminal = pty.fork()
         if self.pid == 0:
             try:
                 os.chdir(directory)
-                os.execvpe(command[0], command, dict(environment, HOME=directory, HISTFILE="/dev/null", TERM="xterm",
-                                                     INPUTRC="/dev/null", LC_ALL="C.UTF-8", COLUMNS="200", LINES="200"))
+                os.execvpe(
+                    command[0],
+                    command,
+                    dict(
+                        environment,
+                        HOME=directory,
+                        HISTFILE="/dev/null",
+                        TERM="xterm",
+                        INPUTRC="/dev/null",
+                        LC_ALL="C.UTF-8",
+                        COLUMNS="200",
+                        LINES="200",
+                    ),
+                )
             finally:
                 os._exit(127)
         self.enter("%s; %s; words" % (load % SCRIPTS, WORDS))

@@ -22,17 +22,17 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
 from harness import leakcheck  # noqa: E402
 
-CONNECTIONS_MAX = 256           # src/io/connections.h
-REQUESTS_MAX = 1000             # src/io/http.h
-SILENT_S = 5                    # src/daemon/web.h
+CONNECTIONS_MAX = 256  # src/io/connections.h
+REQUESTS_MAX = 1000  # src/io/http.h
+SILENT_S = 5  # src/daemon/web.h
 DEADLINE_S = 60
 FEW_FILES = 32
-LOG_DROPPED = 5                 # lines, as the main process tells
+LOG_DROPPED = 5  # lines, as the main process tells
 # How long to wait for an answer where waiting for more input is also correct.
 PATIENCE_S = 2 if os.environ.get("ZKQ_TEST_ALL") == "1" else 0.3
 GOOD = b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"
-CLOSED = 0                      # the connection ends without an answer
-WAITS = -1                      # it waits for more; its deadlines are the real story's business
+CLOSED = 0  # the connection ends without an answer
+WAITS = -1  # it waits for more; its deadlines are the real story's business
 
 
 def request(line, *headers, body=b""):
@@ -77,16 +77,42 @@ ROWS = [
     ("a request hidden in a body", get(b"/livez", b"Content-Length: %d" % len(GOOD)) + GOOD, {400}),
     ("chunks on GET", get(b"/livez", b"Transfer-Encoding: chunked") + b"0\r\n\r\n", {400}),
     ("POST", request(b"POST /metrics HTTP/1.1", b"Host: x", b"Content-Length: 3", body=b"a=b"), {405}),
-    ("POST from elsewhere", request(b"POST / HTTP/1.1", b"Host: x", b"Origin: http://evil", b"Content-Length: 0"), {405}),
-    ("POST of 1 MiB", request(b"POST / HTTP/1.1", b"Host: x", b"Content-Length: 1048576", body=b"a" * 65536), {400, 405, 413}),
-    ("POST of 2^63 bytes", request(b"POST / HTTP/1.1", b"Host: x", b"Content-Length: 9223372036854775808"), {400, 405, 413}),
+    (
+        "POST from elsewhere",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Origin: http://evil", b"Content-Length: 0"),
+        {405},
+    ),
+    (
+        "POST of 1 MiB",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Content-Length: 1048576", body=b"a" * 65536),
+        {400, 405, 413},
+    ),
+    (
+        "POST of 2^63 bytes",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Content-Length: 9223372036854775808"),
+        {400, 405, 413},
+    ),
     ("POST of -5 bytes", request(b"POST / HTTP/1.1", b"Host: x", b"Content-Length: -5"), {400, 405, 413}),
-    ("a chunk of 2^64 - 1", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked",
-                                    body=b"ffffffffffffffff\r\n"), {400, 405, 413}),
-    ("a chunk of -1", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"-1\r\n"), {400, 405, 413}),
-    ("a chunk of no number", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"zz\r\n"),
-     {400, 405, 413}),
-    ("an endless chunk size", request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"0" * 20000), {405}),
+    (
+        "a chunk of 2^64 - 1",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"ffffffffffffffff\r\n"),
+        {400, 405, 413},
+    ),
+    (
+        "a chunk of -1",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"-1\r\n"),
+        {400, 405, 413},
+    ),
+    (
+        "a chunk of no number",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"zz\r\n"),
+        {400, 405, 413},
+    ),
+    (
+        "an endless chunk size",
+        request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", body=b"0" * 20000),
+        {405},
+    ),
     ("HEAD", request(b"HEAD /metrics HTTP/1.1", b"Host: x"), {200}),
     ("OPTIONS", request(b"OPTIONS * HTTP/1.1", b"Host: x"), {400, 405}),
     ("TRACE", request(b"TRACE /livez HTTP/1.1", b"Host: x"), {405}),
@@ -145,8 +171,19 @@ class Server:
         passed = [fcntl.fcntl(one.fileno(), fcntl.F_DUPFD, 10) for one in (theirs, listener)]
         become = "import os, sys; [os.dup2(int(fd), 3 + i) for i, fd in enumerate(sys.argv[1:3])]; os.execv(sys.argv[3], sys.argv[3:])"
         limit = ["prlimit", "--nofile=%d" % files] if files else []
-        self.process = subprocess.Popen([*limit, sys.executable, "-c", become, *map(str, passed), self.program,
-                                         "--http-server", "--config=/dev/null"], pass_fds=passed)
+        self.process = subprocess.Popen(
+            [
+                *limit,
+                sys.executable,
+                "-c",
+                become,
+                *map(str, passed),
+                self.program,
+                "--http-server",
+                "--config=/dev/null",
+            ],
+            pass_fds=passed,
+        )
         for one in passed:
             os.close(one)
         listener.close()
@@ -159,7 +196,9 @@ class Server:
     def snapshot(self):
         """As src/daemon/snapshot.c spells it: struct header, member by member, the checks, the metrics."""
         metrics = b"# HELP zkq_x_total X.\n# TYPE zkq_x_total counter\nzkq_x_total 7\n"
-        frame = struct.pack("@NiiBQ", len(self.checks), 2, 0, b"[-]" in self.checks, LOG_DROPPED) + self.checks + metrics
+        frame = (
+            struct.pack("@NiiBQ", len(self.checks), 2, 0, b"[-]" in self.checks, LOG_DROPPED) + self.checks + metrics
+        )
         return struct.pack("@I", len(frame)) + frame
 
     def speak(self):
@@ -186,7 +225,7 @@ class Server:
             try:
                 peer.sendall(data)
             except OSError:
-                pass    # refused while it was still being sent; the answer may be there all the same
+                pass  # refused while it was still being sent; the answer may be there all the same
             return read_answer(peer)
 
     def get(self, path):
@@ -282,22 +321,26 @@ def pages(server):
 
 def impatient(server):
     """The next request comes while the one before still waits for what the daemon says."""
+
     def try_it():
         with server.connect() as peer:
+
             def meanwhile():
                 peer.sendall(GOOD)
-                server.get(b"/")    # its loop has turned since
+                server.get(b"/")  # its loop has turned since
+
             server.meanwhile = meanwhile
             peer.sendall(GOOD)
             got = peer.recv(65536)
             if server.meanwhile:
-                return False    # the daemon had said it a moment ago
+                return False  # the daemon had said it a moment ago
             while got.count(b"HTTP/1.1 200 ") < 2:
                 piece = peer.recv(65536)
                 if not piece:
                     raise AssertionError("a request behind one that waits: %r" % got)
                 got += piece
             return True
+
     wait_until(try_it, "a request waits")
     return ()
 
@@ -306,12 +349,12 @@ def full_waiting_list(server):
     """More requests than the limit wait for the first snapshot: the newest is still answered. Needs a new server."""
     released = threading.Event()
     server.meanwhile = released.wait
-    server.get(b"/")    # the process has started
+    server.get(b"/")  # the process has started
     peers = []
     for _ in range(CONNECTIONS_MAX + 50):
         peers.append(server.connect())
         peers[-1].sendall(GOOD)
-    server.get(b"/")    # it has read the requests
+    server.get(b"/")  # it has read the requests
     released.set()
     code, _, body = read_answer(peers[-1])
     # On a loaded machine the snapshot may have been withheld for more than SILENT_S.
@@ -325,7 +368,9 @@ def promtool(server):
     if not shutil.which("promtool"):
         print("web: no promtool: its checks are left out")
         return
-    done = subprocess.run(["promtool", "check", "metrics"], input=server.get(b"/metrics")[2], capture_output=True, check=False)
+    done = subprocess.run(
+        ["promtool", "check", "metrics"], input=server.get(b"/metrics")[2], capture_output=True, check=False
+    )
     if done.returncode != 0 or done.stdout or done.stderr:
         yield "promtool: exit %d: %s%s" % (done.returncode, done.stdout.decode(), done.stderr.decode())
     rules = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "etc", "monitoring", "zkq-alerts.yml")
@@ -337,11 +382,13 @@ def promtool(server):
 def pipeline(server):
     """10,000 requests at once: the first thousand are answered, then the connection ends."""
     with server.connect() as peer:
+
         def send():
             try:
                 peer.sendall(GOOD * 10000)
             except OSError:
                 pass
+
         sender = threading.Thread(target=send)
         sender.start()
         got = b""
@@ -352,7 +399,7 @@ def pipeline(server):
                     break
                 got += piece
         except ConnectionResetError:
-            pass    # what had not been read when it was closed
+            pass  # what had not been read when it was closed
         sender.join()
     answers = got.count(b"HTTP/1.1 200 ")
     if not 1 < answers <= REQUESTS_MAX:
@@ -414,7 +461,7 @@ def greedy(server):
     if value_of(server, b"zkq_http_connections") > CONNECTIONS_MAX + 2:
         yield "beside those that do not read there are %d" % value_of(server, b"zkq_http_connections")
     grown = memory(server) - before
-    if grown > 32 * 1024 and not is_instrumented(server):   # AddressSanitizer keeps what was freed
+    if grown > 32 * 1024 and not is_instrumented(server):  # AddressSanitizer keeps what was freed
         yield "those that do not read have cost %d kB" % grown
     for peer in greedy_ones:
         peer.close()
@@ -435,13 +482,22 @@ def no_busy_loop(server):
     chunked = request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked")
     expect = request(b"POST / HTTP/1.1", b"Host: x", b"Transfer-Encoding: chunked", b"Expect: 100-continue")
     peers = []
-    for start in (b"", GOOD, GOOD + chunked, chunked, chunked + b"1\r\na", chunked + b"0\r\n", chunked + b"fff\r\n", expect):
+    for start in (
+        b"",
+        GOOD,
+        GOOD + chunked,
+        chunked,
+        chunked + b"1\r\na",
+        chunked + b"0\r\n",
+        chunked + b"fff\r\n",
+        expect,
+    ):
         for filler in (b"0", b"\r", b"\0", b"\r\n", b"1;" + b"x" * 16383 + b"\n"):
             peers.append(server.connect())
             try:
                 peers[-1].sendall(start + filler * (40000 // len(filler)))
             except OSError:
-                pass    # already refused
+                pass  # already refused
     server.ask(GOOD)
     wait_until(lambda: is_asleep(server), "the process is idle", 20)
     for peer in peers:
@@ -464,7 +520,10 @@ def confined(server):
         return
     if "Seccomp:\t2" not in status:
         yield "there is no seccomp filter"
-    if "Uid:\t0\t" in status and subprocess.run(["setpriv", "--reuid=nobody", "--clear-groups", "true"], check=False).returncode == 0:
+    if (
+        "Uid:\t0\t" in status
+        and subprocess.run(["setpriv", "--reuid=nobody", "--clear-groups", "true"], check=False).returncode == 0
+    ):
         yield "it runs as root"
 
 
@@ -507,8 +566,12 @@ def main():
     os.environ["ASAN_OPTIONS"] = leakcheck.asan_option()
     build = sys.argv[1] if len(sys.argv) > 1 else os.environ.get("top_builddir", ".")
     # The silence test waits for a real timeout, so it runs concurrently on a server of its own.
-    groups = [(rows, truncated, pages, impatient, promtool, pipeline, crowd, greedy), (pages, silence),
-              (full_waiting_list, confined, no_busy_loop), (few_descriptors,)]
+    groups = [
+        (rows, truncated, pages, impatient, promtool, pipeline, crowd, greedy),
+        (pages, silence),
+        (full_waiting_list, confined, no_busy_loop),
+        (few_descriptors,),
+    ]
     servers = [Server(build, FEW_FILES if few_descriptors in group else None) for group in groups]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         faults = sum(pool.map(run_parts, servers, groups), [])

@@ -11,6 +11,7 @@ handle = ctypes.c_void_p()
 if lib.zkq_open(None, ctypes.byref(handle)):
     sys.exit(lib.zkq_last_error().decode())
 
+
 def call(method, on_item=None, **request):
     replies = []
     item = OnItem(lambda _, text: on_item(json.loads(text))) if on_item else None
@@ -21,6 +22,7 @@ def call(method, on_item=None, **request):
         select.select([lib.zkq_fd(handle)], [], [], None if timeout < 0 else timeout / 1000)
         lib.zkq_dispatch(handle)
     return sys.exit(replies[0]["error"]["message"]) if "error" in replies[0] else replies[0].get("items")
+
 
 task = call("task.submit", tasks=[{"argv": sys.argv[1:]}])[0]["id"]
 call("task.output", lambda piece: print(piece.get("data", ""), end=""), id=task, follow=True)

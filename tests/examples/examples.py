@@ -29,8 +29,13 @@ def run(*arguments, **more):
 
 def pkg_config(*arguments):
     """As it will be when installed, but for the two folders."""
-    return run("pkg-config", "--define-variable=libdir=" + BUILD + "/.libs", "--define-variable=includedir=" + SOURCE + "/include",
-               *arguments, env=dict(os.environ, PKG_CONFIG_PATH=BUILD + "/src/lib"))
+    return run(
+        "pkg-config",
+        "--define-variable=libdir=" + BUILD + "/.libs",
+        "--define-variable=includedir=" + SOURCE + "/include",
+        *arguments,
+        env=dict(os.environ, PKG_CONFIG_PATH=BUILD + "/src/lib")
+    )
 
 
 def package():
@@ -54,8 +59,18 @@ def flags():
 def build(source, folder, *packages):
     name = os.path.basename(source)[:-2]
     words = pkg_config("--cflags", "--libs", "zkq", *packages).stdout.split()
-    done = run(*shlex.split(os.environ.get("CC", "cc")), "-Wall", "-Wextra", "-Werror", "-g", *flags(),
-               source, *words, "-o", "%s/%s" % (folder, name))
+    done = run(
+        *shlex.split(os.environ.get("CC", "cc")),
+        "-Wall",
+        "-Wextra",
+        "-Werror",
+        "-g",
+        *flags(),
+        source,
+        *words,
+        "-o",
+        "%s/%s" % (folder, name)
+    )
     expect("build " + name, done.returncode == 0, done.stderr)
 
 
@@ -64,8 +79,16 @@ def header_in_cxx(folder):
         return
     with open(folder + "/header.cc", "w", encoding="ascii") as file:
         file.write("#include <zkq.h>\nint main() { return zkq_version() == 0; }\n")
-    done = run("c++", "-Wall", "-Wextra", "-Werror", "-pedantic", "-fsyntax-only", "-I" + SOURCE + "/include",
-               folder + "/header.cc")
+    done = run(
+        "c++",
+        "-Wall",
+        "-Wextra",
+        "-Werror",
+        "-pedantic",
+        "-fsyntax-only",
+        "-I" + SOURCE + "/include",
+        folder + "/header.cc",
+    )
     expect("header in C++", done.returncode == 0, done.stderr)
 
 
@@ -97,8 +120,13 @@ def manual(folder):
 
 
 def on_a_cluster(folder):
-    environment = dict(os.environ, PATH="%s:%s:%s" % (folder, BUILD, os.environ["PATH"]), LD_LIBRARY_PATH=BUILD + "/.libs",
-                       TMPDIR=folder, JDK_JAVA_OPTIONS="-XX:TieredStopAtLevel=1")  # the server uses less CPU time
+    environment = dict(
+        os.environ,
+        PATH="%s:%s:%s" % (folder, BUILD, os.environ["PATH"]),
+        LD_LIBRARY_PATH=BUILD + "/.libs",
+        TMPDIR=folder,
+        JDK_JAVA_OPTIONS="-XX:TieredStopAtLevel=1",
+    )  # the server uses less CPU time
     # Python cannot load a library that was built with sanitizers.
     environment["PYTHON_CLIENT"] = "true" if flags() else SOURCE + "/tests/examples/client.py"
     for name in ("ZKQ_ZK", "ZKQ_ROOT", "ZKQ_AUTH"):
@@ -106,7 +134,9 @@ def on_a_cluster(folder):
 
     def story(script):
         return run("zkq", "dev", "--quiet", "--", "sh", "-c", script, env=environment, stdin=subprocess.DEVNULL)
-    done = story("""
+
+    done = story(
+        """
         loop echo hello > one; echo $? >> one
         loop sh -c 'echo no; exit 3' > two; echo $? >> two
         seq %d | sed 's/^/echo /' | load > ids; echo $? > three
@@ -114,26 +144,47 @@ def on_a_cluster(folder):
         zkq results - < ids > results
         manual > four
         zkq cron set -q yearly --at=@yearly --tz=UTC true && $PYTHON_CLIENT echo hello > five
-    """.replace(" > ", " > %s/" % folder).replace(" >> ", " >> %s/" % folder).replace(" < ", " < %s/" % folder) % LINES)
+    """.replace(
+            " > ", " > %s/" % folder
+        )
+        .replace(" >> ", " >> %s/" % folder)
+        .replace(" < ", " < %s/" % folder)
+        % LINES
+    )
 
     def text(name):
         with open(os.path.join(folder, name), encoding="utf-8") as file:
             return file.read()
+
     expect("zkq dev", done.returncode == 0, done.stdout + done.stderr)
-    expect("loop", re.fullmatch(r"default\.\d+\.[a-z0-9]{12} done exit 0\nhello\n0\n", text("one")), text("one") + done.stderr)
-    expect("loop, failing", re.fullmatch(r"default\.\d+\.[a-z0-9]{12} failed exit 3\nno\n1\n", text("two")),
-           text("two") + done.stderr)
+    expect(
+        "loop",
+        re.fullmatch(r"default\.\d+\.[a-z0-9]{12} done exit 0\nhello\n0\n", text("one")),
+        text("one") + done.stderr,
+    )
+    expect(
+        "loop, failing",
+        re.fullmatch(r"default\.\d+\.[a-z0-9]{12} failed exit 3\nno\n1\n", text("two")),
+        text("two") + done.stderr,
+    )
     expect("load", text("three") == "0\n0\n", text("three") + done.stderr)
     expect("manual", text("four").endswith(" done exit 0\n"), text("four") + done.stderr)
-    expect("client.py", flags() or re.fullmatch(r"hello\ndefault\.\S+ done\nschedules: yearly\n", text("five")),
-           text("five") + done.stderr)
+    expect(
+        "client.py",
+        flags() or re.fullmatch(r"hello\ndefault\.\S+ done\nschedules: yearly\n", text("five")),
+        text("five") + done.stderr,
+    )
     ids = text("ids").split()
     expect("ids", len(set(ids)) == LINES, len(ids))
     # The ids are in the order of the lines: the n-th task printed n.
     rows = re.findall(r'^(\S+?),sh,done,0,[0-9.]*,"?(\d+)$', text("results"), re.MULTILINE)
     expect("results", rows == [(ids[i], str(i + 1)) for i in range(len(ids))], text("results")[:300])
     done = run(folder + "/load", env=dict(environment, ZKQ_ZK="two words"), stdin=subprocess.DEVNULL)
-    expect("load, no server", done.returncode == 1 and done.stderr.startswith("load: cannot use servers 'two words'"), done.stderr)
+    expect(
+        "load, no server",
+        done.returncode == 1 and done.stderr.startswith("load: cannot use servers 'two words'"),
+        done.stderr,
+    )
 
 
 def main():

@@ -157,15 +157,29 @@ def test_autoreload_of_ipython(cluster, tmp_path):
     """Each edit is a pair of strings. After it, the client and the worker must agree, unless the call fails."""
     (tmp_path / "model.py").write_text(
         "import math\nRATE = 1\nTABLE = {'a': abs(1)}\ndef score(offset=1):\n    return math.floor(RATE + offset)\n"
-        "class Model(dict):\n    def run(self):\n        return score(), TABLE, super().__len__() + math.ceil(1)\n")
-    edits = [("+ offset", "* 5 * offset"), ("RATE = 1", "RATE = 2"), ("ceil(1)", "ceil(7)"), ("offset=1", "offset=3"),
-             ("import math", "import math, os\nif os: pass"), ("abs(1)", "abs(4)")]
-    cells = ["%load_ext autoreload", "%autoreload 2", "import os, pathlib, model, zkq", "executor = zkq.Executor()",
-             "path = pathlib.Path('model.py')"]
+        "class Model(dict):\n    def run(self):\n        return score(), TABLE, super().__len__() + math.ceil(1)\n"
+    )
+    edits = [
+        ("+ offset", "* 5 * offset"),
+        ("RATE = 1", "RATE = 2"),
+        ("ceil(1)", "ceil(7)"),
+        ("offset=1", "offset=3"),
+        ("import math", "import math, os\nif os: pass"),
+        ("abs(1)", "abs(4)"),
+    ]
+    cells = [
+        "%load_ext autoreload",
+        "%autoreload 2",
+        "import os, pathlib, model, zkq",
+        "executor = zkq.Executor()",
+        "path = pathlib.Path('model.py')",
+    ]
     for number, edit in enumerate(edits, 1):
-        cells += [f"_ = path.write_text(path.read_text().replace{edit}); os.utime(path, (0, 4e9 + 10 * {number}))",
-                  "future = executor.submit(model.Model().run)",
-                  "print('outcome:', future.exception() or future.result() == model.Model().run())"]
+        cells += [
+            f"_ = path.write_text(path.read_text().replace{edit}); os.utime(path, (0, 4e9 + 10 * {number}))",
+            "future = executor.submit(model.Model().run)",
+            "print('outcome:', future.exception() or future.result() == model.Model().run())",
+        ]
     command = [sys.executable, "-m", "IPython", "--simple-prompt", "--no-confirm-exit", f"--ipython-dir={tmp_path}"]
     output = subprocess.check_output(command, input="\n".join(cells) + "\n", cwd=tmp_path, text=True)
     *outcomes, last = re.findall("outcome: (.*)", output)

@@ -176,8 +176,9 @@ def test_call_of_a_waiting_batch_can_be_cancelled(together, until):
     assert (before.result(), after.result(), count_runs()) == (1, 3, [1, 0, 1])
 
 
-@pytest.mark.parametrize("ending", [
-    "cancel", pytest.param("return", marks=pytest.mark.slow), pytest.param("file", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "ending", ["cancel", pytest.param("return", marks=pytest.mark.slow), pytest.param("file", marks=pytest.mark.slow)]
+)
 def test_slow_call_does_not_hold_up_its_batch(together, cluster, tmp_path, ending):
     wait = wait_for(tmp_path / "go")
 

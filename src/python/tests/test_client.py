@@ -31,8 +31,14 @@ def test_receive(client):
     parts = client.array("echo {} >n{}", range(3), shell=True, returns="n{}")
     twice = client.array("cat n* n* >m{}", range(3), shell=True, receive_each=parts, returns="m{}")
     assert client.run("cat m*", shell=True, receive=twice, check=True).output().split() == b"0 0 1 1 2 2".split()
-    assert client.graph([dict(label="a", command=["touch", "x"], returns="x"),
-                         dict(receive="a", command=["cat", "x", "n2"])], receive=parts).wait().ok
+    assert (
+        client.graph(
+            [dict(label="a", command=["touch", "x"], returns="x"), dict(receive="a", command=["cat", "x", "n2"])],
+            receive=parts,
+        )
+        .wait()
+        .ok
+    )
 
 
 def test_output_and_files_wait_for_the_end(client):
@@ -175,8 +181,12 @@ def test_download_is_like_get(client, tmp_path):
 
 
 def test_files_of_a_job(client, tmp_path):
-    job = client.graph([{"label": "first", "argv": ["touch", "middle"], "return": ["middle"]},
-                        {"receive": ["first"], "array": "1-2", "shell": "mkdir out; echo {} >out/{}", "return": ["out"]}])
+    job = client.graph(
+        [
+            {"label": "first", "argv": ["touch", "middle"], "return": ["middle"]},
+            {"receive": ["first"], "array": "1-2", "shell": "mkdir out; echo {} >out/{}", "return": ["out"]},
+        ]
+    )
     assert job.files() == {"out/1": b"1\n", "out/2": b"2\n"}
     assert job.download(tmp_path) == [tmp_path / "out/1", tmp_path / "out/2"]
     with pytest.raises(zkq.Invalid, match="same, differently"):
@@ -218,7 +228,10 @@ def test_scripts_are_copied(client, tmp_path, monkeypatch):
     script = tmp_path / "job.sh"
     script.write_text('#!/bin/sh\ncat "$ZKQ_SCRATCH/data"\n')
     files = {"data": "copied"}
-    tasks = [client.submit([script], files=files, hold=True), client.submit(["./job.sh"], cwd="/", files=files, hold=True)]
+    tasks = [
+        client.submit([script], files=files, hold=True),
+        client.submit(["./job.sh"], cwd="/", files=files, hold=True),
+    ]
     job = client.graph([{"command": ["./job.sh"]}], cwd=tmp_path, files=files, hold=True)
     script.unlink()
     for task in *tasks, job:
@@ -231,10 +244,17 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     text = "#!/bin/sh\n#ZKQ --cpus 2\n"
     (tmp_path / "job.sh").write_text(text)
-    for command, options in ((["./job.sh"], {}), ([tmp_path / "job.sh"], {}), (["bash", "-e", "job.sh"], {}),
-                             ("./job.sh >log", {"shell": True}), (["sh"], {"input": text}),
-                             (["sudo", "-u", "x", "./job.sh"], {}), ("date\ncd . && sh job.sh", {"shell": True}),
-                             (["./other"], {"files": {"other": text}}), (["uv", "run", "job.sh"], {"send": "job.sh"})):
+    for command, options in (
+        (["./job.sh"], {}),
+        ([tmp_path / "job.sh"], {}),
+        (["bash", "-e", "job.sh"], {}),
+        ("./job.sh >log", {"shell": True}),
+        (["sh"], {"input": text}),
+        (["sudo", "-u", "x", "./job.sh"], {}),
+        ("date\ncd . && sh job.sh", {"shell": True}),
+        (["./other"], {"files": {"other": text}}),
+        (["uv", "run", "job.sh"], {"send": "job.sh"}),
+    ):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)
     assert client.run(["cat"], input=text).output() == text.encode()
@@ -263,7 +283,9 @@ def test_download_writes_only_requested_files(client, tmp_path):
 
 def test_download_protects_hidden_files(client, tmp_path):
     protected = [".profile", "a/.git/config", "b/.GIT", "top"]
-    submitted = client.run("mkdir -p a/.git b; touch .profile a/.git/config a/.rc b/.GIT; ln -s . top", shell=True, returns=".")
+    submitted = client.run(
+        "mkdir -p a/.git b; touch .profile a/.git/config a/.rc b/.GIT; ln -s . top", shell=True, returns="."
+    )
     task = client.task(submitted.id)
     with pytest.raises(zkq.Invalid, match="trust=True"):
         task.download(tmp_path)
@@ -279,15 +301,21 @@ def test_download_protects_hidden_files(client, tmp_path):
 
 
 def test_download_keeps_the_mode_of_a_protected_directory(tmp_path):
-    subprocess.run("mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
-                   "tar -cf archive -C x link/.git -C ../y link", shell=True, cwd=tmp_path, check=True)
+    subprocess.run(
+        "mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
+        "tar -cf archive -C x link/.git -C ../y link",
+        shell=True,
+        cwd=tmp_path,
+        check=True,
+    )
     with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="below a file or a symbolic link"):
         zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=False)
     assert (tmp_path / "out/sub/.git").stat().st_mode & 0o777 == 0o700
 
 
-@pytest.mark.parametrize("options", ["--mode=4755", "--mode=2755", "--transform=s,b,../b,", "--transform=s,b,a,",
-                                     "--transform=s,b,a/b,"])
+@pytest.mark.parametrize(
+    "options", ["--mode=4755", "--mode=2755", "--transform=s,b,../b,", "--transform=s,b,a,", "--transform=s,b,a/b,"]
+)
 def test_download_refuses_forged_entries(tmp_path, options):
     subprocess.run(f"touch a b && tar -Pcf archive {options} a b && rm a b", shell=True, cwd=tmp_path, check=True)
     with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid):
@@ -394,8 +422,9 @@ def test_backfill(client, name):
     day = datetime.date.today() - datetime.timedelta(days=100)
     days = day.replace(day=21), day.replace(day=22)
     first = client.set_schedule(name, f"30 0 21,22 {day.month} *", ["true"], zone="Asia/Tokyo")
-    second = client.set_schedule(name + "2", f"0 0 21,22 {day.month} *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo",
-                                 follows=name + "@today")
+    second = client.set_schedule(
+        name + "2", f"0 0 21,22 {day.month} *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo", follows=name + "@today"
+    )
     tasks = second.backfill(*days, max_running=2)
     assert [task.id for task in second.backfill(*days)] == [task.id for task in tasks]
     assert len(first.backfill(*days)) == 2
@@ -410,7 +439,10 @@ def test_backfill_ends_in_a_repeated_hour(client, name):
     first = datetime.datetime(2025, 10, 26, 2, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin"))
     tasks = schedule.backfill(first, first.replace(fold=1))
     assert [task.wait().output() for task in tasks] == [
-        b"2025-10-26T00:00:00Z\n", b"2025-10-26T00:30:00Z\n", b"2025-10-26T01:00:00Z\n"]
+        b"2025-10-26T00:00:00Z\n",
+        b"2025-10-26T00:30:00Z\n",
+        b"2025-10-26T01:00:00Z\n",
+    ]
     schedule.remove()
 
 
@@ -510,8 +542,14 @@ def test_result_data_with_a_secret(client, tmp_path, name):
     """The secret is the first byte of a zlib stream, so it is in every outcome of an Executor."""
     (tmp_path / "secret").write_text("x")
     (tmp_path / "secret").chmod(0o600)
-    command = ["zkq-worker", f"--name={name}", f"--secrets=X={tmp_path}/secret", f"--state-dir={tmp_path}/state",
-               "--http-address=127.0.0.1:0", *(["--user=root"] if os.geteuid() == 0 else [])]
+    command = [
+        "zkq-worker",
+        f"--name={name}",
+        f"--secrets=X={tmp_path}/secret",
+        f"--state-dir={tmp_path}/state",
+        "--http-address=127.0.0.1:0",
+        *(["--user=root"] if os.geteuid() == 0 else []),
+    ]
     with subprocess.Popen(command) as worker:
         try:
             task = client.run('printf "a${X}b" >"$ZKQ_RESULT_FILE"', shell=True, secrets=["X"], check=True)
@@ -521,7 +559,7 @@ def test_result_data_with_a_secret(client, tmp_path, name):
         finally:
             worker.terminate()
     assert task.result_data == b"axb"
-    stored, = glob.glob(f"{tempfile.gettempdir()}/zkq-dev-*/store/*/out/*/{task.id.split('.')[2]}/1/result")
+    (stored,) = glob.glob(f"{tempfile.gettempdir()}/zkq-dev-*/store/*/out/*/{task.id.split('.')[2]}/1/result")
     os.remove(stored)
     with pytest.raises(zkq.OutputIncomplete, match="part of a secret"):
         task.result_data

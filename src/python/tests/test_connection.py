@@ -217,7 +217,7 @@ def start_server(directory, *options, port=0):
 
 
 def test_timeout_applies_to_a_silent_server(cluster, monkeypatch, until):
-    monkeypatch.setattr(zkq._http, "SILENCE_MAX_S", 86400)      # so that only the timeout can end the call
+    monkeypatch.setattr(zkq._http, "SILENCE_MAX_S", 86400)  # so that only the timeout can end the call
     # Like a stopped process, this socket accepts connections and never responds.
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = zkq.Client("http://127.0.0.1:%d" % silent.getsockname()[1], timeout=0.1)

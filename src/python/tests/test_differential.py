@@ -67,16 +67,25 @@ DATA = {
         "dataclasses.MISSING",
         "@dataclasses.dataclass(frozen=True)\nclass Point:\n    rate: float\n"
         "    tags: list = dataclasses.field(default_factory=list)\n    unit: typing.ClassVar[str] = 'm'",
-        "BOX.append(2)", argument="home.Point(len(BOX))"),
+        "BOX.append(2)",
+        argument="home.Point(len(BOX))",
+    ),
     "initializer": Data(
-        "STATE", "STATE = None\ndef prepare(value):\n    global STATE\n    STATE = value", "home.prepare(3)",
-        options="initializer=home.prepare, initargs=[2]"),
+        "STATE",
+        "STATE = None\ndef prepare(value):\n    global STATE\n    STATE = value",
+        "home.prepare(3)",
+        options="initializer=home.prepare, initargs=[2]",
+    ),
     "command line": Data("FIRST_ARGUMENT, sys.argv[2:]", "FIRST_ARGUMENT = sys.argv[1]", "sys.argv.append('--rate=5')"),
     "decimal": Data("str(decimal.Decimal(1) / 7)", change="decimal.getcontext().prec = 50"),
     "environment": Data("os.getenv('RATE')", change="os.environ['RATE'] = '5'", options="env=os.environ"),
     "hash": Data("hash('word')", compare="len(set(values))"),
-    "random": Data("random(), gauss(0, 1)", "from random import gauss, random", "__import__('random').seed(1)",
-                   compare="len(set(values))"),
+    "random": Data(
+        "random(), gauss(0, 1)",
+        "from random import gauss, random",
+        "__import__('random').seed(1)",
+        compare="len(set(values))",
+    ),
     "import of zkq": Data("1", "import zkq\nfrom zkq import Future\ndef run(on: zkq.Executor) -> Future[int]: ..."),
     "edit": Data(**CODE, change="edit({edit})", failure="(differs|has changed).*reload"),
     "reload": Data(**CODE, change="edit({edit}); reload()"),
@@ -88,26 +97,42 @@ DATA = {
     "returned function": Data(
         "fit(item)(100) if parent_process() else fit(item)",
         "from multiprocessing import parent_process\nMEAN = 0\ndef center(x): return x - MEAN\n"
-        "def fit(mean):\n    global MEAN\n    MEAN = mean + 1\n    return lambda x: center(x)", "home.MEAN = 50",
-        compare="[value(100) if callable(value) else value for value in values]", places=("main", "notebook")),
+        "def fit(mean):\n    global MEAN\n    MEAN = mean + 1\n    return lambda x: center(x)",
+        "home.MEAN = 50",
+        compare="[value(100) if callable(value) else value for value in values]",
+        places=("main", "notebook"),
+    ),
     "read by the initializer": Data(
         "CONFIG, Model.rate",
         "CONFIG = {'rate': 1}\nclass Model: rate = 1\ndef prepare(): CONFIG['scale'] = 2 * Model.rate",
-        "home.CONFIG['rate'] = home.Model.rate = 5", options="initializer=home.prepare", places=("main", "notebook")),
+        "home.CONFIG['rate'] = home.Model.rate = 5",
+        options="initializer=home.prepare",
+        places=("main", "notebook"),
+    ),
     "helper of the initializer": Data(
-        "load(item) or MODEL", "MODEL = None\ndef load(size):\n    global MODEL\n    MODEL = 10 * size\n"
-        "def prepare(): load(7)", options="initializer=home.prepare"),
+        "load(item) or MODEL",
+        "MODEL = None\ndef load(size):\n    global MODEL\n    MODEL = 10 * size\n" "def prepare(): load(7)",
+        options="initializer=home.prepare",
+    ),
     "function as an argument": Data(
-        "PARAMS.update(rate=item) or extra(), extra is model", "PARAMS = {}\ndef model(): return PARAMS.get('rate')",
-        argument="home.model"),
-    "shared file": Data("{files}, (HERE / 'data/b.txt').exists(), str(HERE.resolve())", change=WRITE, options="cwd='.'"),
+        "PARAMS.update(rate=item) or extra(), extra is model",
+        "PARAMS = {}\ndef model(): return PARAMS.get('rate')",
+        argument="home.model",
+    ),
+    "shared file": Data(
+        "{files}, (HERE / 'data/b.txt').exists(), str(HERE.resolve())", change=WRITE, options="cwd='.'"
+    ),
     "shared file in a child": Data(
         "ask_child() if item == 0 else None",
         "import multiprocessing\ndef locate(): return str(HERE)\ndef ask_child():\n"
         "    with multiprocessing.get_context('fork' if multiprocessing.parent_process() else 'spawn').Pool(1) as pool:\n"
-        "        return pool.apply(locate)", options="cwd='.'", places=("module", "package")),
-    "edit in a shared project": Data(**CODE, change="edit({edit})", options="cwd='.'",
-                                     failure="(differs|has changed).*reload"),
+        "        return pool.apply(locate)",
+        options="cwd='.'",
+        places=("module", "package"),
+    ),
+    "edit in a shared project": Data(
+        **CODE, change="edit({edit})", options="cwd='.'", failure="(differs|has changed).*reload"
+    ),
 }
 PLACES = "main", "notebook", "module", "package"
 # The number of calls, the options of the executor, and those of map(), or None for submit().
@@ -262,14 +287,26 @@ def generate(seed, directory):
     count, options, map_options = STYLES[style]
     fields = {"log": str(directory / "log"), "count": count, "time": time, "root": str(root)}
     definitions = DEFINITIONS.format(
-        here="pathlib.Path(__file__).parent" if has_module else "pathlib.Path()", define=textwrap.dedent(data.define),
-        raising=choose([None, count - 1]), read=data.read.format(files=choose(list(READ_FILES.values()))), **fields)
+        here="pathlib.Path(__file__).parent" if has_module else "pathlib.Path()",
+        define=textwrap.dedent(data.define),
+        raising=choose([None, count - 1]),
+        read=data.read.format(files=choose(list(READ_FILES.values()))),
+        **fields,
+    )
     imports = {"module": "import lib as home", "package": "import pkg.lib as home"}
     program = PROGRAM.format(
-        imports=imports.get(place, definitions + "home = sys.modules[__name__]"), options=f"{options}, {data.options}",
-        change=data.change.format(edit=choose(EDITS)), function=data.function, argument=data.argument,
-        compare=data.compare, uses_map=map_options is not None, map_options=map_options or "",
-        is_ordered=options == "max_workers=1", python=str(directory / "python"), **fields)
+        imports=imports.get(place, definitions + "home = sys.modules[__name__]"),
+        options=f"{options}, {data.options}",
+        change=data.change.format(edit=choose(EDITS)),
+        function=data.function,
+        argument=data.argument,
+        compare=data.compare,
+        uses_map=map_options is not None,
+        map_options=map_options or "",
+        is_ordered=options == "max_workers=1",
+        python=str(directory / "python"),
+        **fields,
+    )
     files = {cwd / "main.py": program, here / "data/a.txt": "1", here / "data/b.txt": "2"}
     files[directory / "python"] = f'#!/bin/sh\nunset PYTHONPATH\nexec {sys.executable} -S "$@"\n'
     files.update({here / "lib.py": definitions} if has_module else {})

@@ -309,7 +309,8 @@ def test_module_that_keeps_an_old_function(cluster, tmp_path, monkeypatch, name)
 def test_modules_that_change_themselves_are_accepted(script, tmp_path):
     """These objects differ from the text of their module, but that is no reason to fail."""
     (tmp_path / "overrides.py").write_text("DEBUG = True")
-    (tmp_path / "lib.py").write_text("""
+    (tmp_path / "lib.py").write_text(
+        """
 import enum, functools, os
 PID = os.getpid()
 DEBUG = False
@@ -336,7 +337,8 @@ def work(x, memo={}):
     INDEX["all"][x] = 1
     memo[x] = SEEN.append(Model())
     return DEBUG
-""")
+"""
+    )
     source = "import lib, zkq; lib.work(1); print(zkq.Executor().submit(lib.work, 2).result())"
     assert script(source).communicate() == ("True\n", "")
 
@@ -481,8 +483,9 @@ def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
     assert "home/a.txt, which exists on the client but was not sent" in script(source).communicate()[0]
 
 
-@pytest.mark.parametrize("directory, data", [("home/src", "data"), ("home", "data"), ("home", "../data"),
-                                             ("other", "data")])
+@pytest.mark.parametrize(
+    "directory, data", [("home/src", "data"), ("home", "data"), ("home", "../data"), ("other", "data")]
+)
 def test_absolute_path_of_a_sent_file_is_refused(script, tmp_path, directory, data):
     """However the path reaches the call. The interpreter of the worker hides the project while it runs."""
     for path in "other", "home/src", f"home/src/{data}":
@@ -589,8 +592,12 @@ def test_output_of_a_child_that_outlasts_its_batch(plain):
 
 
 def test_invalid_options(cluster):
-    for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}), \
-            (ValueError, {"send": "../data"}):
+    for kind, options in (
+        (zkq.Invalid, {"cpu": 1}),
+        (TypeError, {"cpus": print}),
+        (TypeError, {"input": "a"}),
+        (ValueError, {"send": "../data"}),
+    ):
         with pytest.raises(kind):
             zkq.Executor(**options)
     with pytest.raises(TypeError, match="does not accept files_base64"):

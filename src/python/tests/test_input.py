@@ -28,8 +28,12 @@ def test_files_keep_their_attributes(client, tmp_path, name, size, request):
     request.addfinalizer(lambda mask=os.umask(0o002): os.umask(mask))
     data = random.Random(size).randbytes(size)
     (tmp_path / "data").write_bytes(data)
-    subprocess.run("mkdir -p in/empty; mv data in; cd in; chmod 664 data; ln -s data link; ln -s gone broken; "
-                   "touch -hd @1000000000 . *", shell=True, check=True)
+    subprocess.run(
+        "mkdir -p in/empty; mv data in; cd in; chmod 664 data; ln -s data link; ln -s gone broken; "
+        "touch -hd @1000000000 . *",
+        shell=True,
+        check=True,
+    )
     options = dict(command=["cp", "-a", "in", "out"], send="in", returns="out", key=name)
     task = client.run(**options, check=True)
     task.download()
@@ -41,8 +45,12 @@ def test_files_keep_their_attributes(client, tmp_path, name, size, request):
 
 @pytest.mark.parametrize("count, size", [(3, 10), (3, 1000), (600, 1000), (1, (8 << 20) + 1)])
 def test_python_sends_the_same_trees_as_libzkq(client, count, size):
-    subprocess.run("mkdir -p lib/empty lib/.git in; cd lib; echo '#!/bin/sh' >tool; touch a.o .git/x 'e\u0301 %'; "
-                   "ln -s /etc out; ln -s ../in kept; ln -s lib ../named; mkfifo pipe", shell=True, check=True)
+    subprocess.run(
+        "mkdir -p lib/empty lib/.git in; cd lib; echo '#!/bin/sh' >tool; touch a.o .git/x 'e\u0301 %'; "
+        "ln -s /etc out; ln -s ../in kept; ln -s lib ../named; mkfifo pipe",
+        shell=True,
+        check=True,
+    )
     items = [f"in/{i}.dat" for i in range(count - 1)] + [os.fsdecode(b"in/\xff.dat")]
     for item in items:
         for path in item, item[:-4] + ".idx":
@@ -51,12 +59,19 @@ def test_python_sends_the_same_trees_as_libzkq(client, count, size):
     options = dict(send=["lib", "named", "{}", "{.}.idx"], exclude=["*.o", "lib/.git"])
     with pytest.warns(UserWarning, match="pipe was not sent"):
         task = make_task(dict(items=items, **options))
-        job = client.map(["sh", "-c", "find . -mindepth 1 -printf '%P %y %m %T@ %l\\n'", "sh", "{}"], items,
-                         hold=True, **options)
+        job = client.map(
+            ["sh", "-c", "find . -mindepth 1 -printf '%P %y %m %T@ %l\\n'", "sh", "{}"], items, hold=True, **options
+        )
     assert "send" not in task or max(map(len, task["send"].generate_pieces())) <= _upload.PIECE_BYTES
     with zkq.Client() as native:
-        attached = native.call("task.attach", task={}, files=options["send"], exclude=options["exclude"],
-                               member={"items": task["items"]}, dry_run=True)["task"]
+        attached = native.call(
+            "task.attach",
+            task={},
+            files=options["send"],
+            exclude=options["exclude"],
+            member={"items": task["items"]},
+            dry_run=True,
+        )["task"]
     fields = task["send"].fields if "send" in task else task
     assert all(attached[name] == fields[name] for name in ("files_digest", "send_each", "excluded"))
 
@@ -89,8 +104,10 @@ def test_retry_replaces_single_files(client):
 
 
 def test_bytes_become_a_file(client):
-    inputs = [run_blocking(_upload.upload_bytes(client, "default", data, name))
-              for name, data in (("a", b"x" * 600_000), ("empty", b""))]
+    inputs = [
+        run_blocking(_upload.upload_bytes(client, "default", data, name))
+        for name, data in (("a", b"x" * 600_000), ("empty", b""))
+    ]
     assert client.run("cat a empty | wc -c", shell=True, inputs=inputs).output() == b"600000\n"
     with pytest.raises(zkq.Invalid, match="input a: missing"):
         client.submit(["true"], inputs=[{**inputs[0], "sha256": "0" * 64}])

@@ -38,8 +38,11 @@ def break_downloads(client, monkeypatch):
 
 def test_downloads_continue(client, break_downloads):
     task = client.run("seq 50000 | tee out; echo end >&2", shell=True, returns="out")
-    for read, expected in [(task.output, NUMBERS), (task.files, {"out": NUMBERS}),
-                           (lambda: b"".join(task.follow()), task.output("both"))]:
+    for read, expected in [
+        (task.output, NUMBERS),
+        (task.files, {"out": NUMBERS}),
+        (lambda: b"".join(task.follow()), task.output("both")),
+    ]:
         break_downloads(3)
         assert read() == expected
 

@@ -83,8 +83,13 @@ def test_every_submission_uses_the_default_queue(url, name, monkeypatch, until):
     with zkq.Client(url) as client, zkq.Executor(client=client) as executor:
         client.call("queue.create", queue=name)
         future = executor.submit(int)
-        tasks = [until(lambda: future.task), client.submit(["true"]), client.map(["true"], [1]),
-                 client.array(["true"], [1]), client.graph([{"command": ["true"]}])]
+        tasks = [
+            until(lambda: future.task),
+            client.submit(["true"]),
+            client.map(["true"], [1]),
+            client.array(["true"], [1]),
+            client.graph([{"command": ["true"]}]),
+        ]
         future.cancel()
         assert {task.id.partition(".")[0] for task in tasks} == {name}
         assert client.set_schedule(name, "@yearly", ["true"]).queue == name
@@ -93,12 +98,20 @@ def test_every_submission_uses_the_default_queue(url, name, monkeypatch, until):
 
 
 URLS = {
-    "http://localhost:1": "", "http://127.9.9.9:1/zkq/": "", "http://[::1]:1": "",
+    "http://localhost:1": "",
+    "http://127.9.9.9:1/zkq/": "",
+    "http://[::1]:1": "",
     "https://127.0.0.1:1/#key=secret": "",
-    "http://192.0.2.1": "unencrypted", "http://localhost.invalid": "unencrypted", "http://[fd00::1]": "unencrypted",
-    "http://127.0.0.1.invalid/#key=secret": "unencrypted", "http://0.0.0.0": "unencrypted",
-    "http://localhost:secret@192.0.2.1": "a user", "https://localhost/?secret": "a query",
-    "localhost:1": "expected https", "ftp://localhost": "expected https", "https://": "expected https",
+    "http://192.0.2.1": "unencrypted",
+    "http://localhost.invalid": "unencrypted",
+    "http://[fd00::1]": "unencrypted",
+    "http://127.0.0.1.invalid/#key=secret": "unencrypted",
+    "http://0.0.0.0": "unencrypted",
+    "http://localhost:secret@192.0.2.1": "a user",
+    "https://localhost/?secret": "a query",
+    "localhost:1": "expected https",
+    "ftp://localhost": "expected https",
+    "https://": "expected https",
 }
 
 
@@ -125,8 +138,17 @@ def test_url_from_the_environment(script, cluster, library):
     assert script(source, cluster.url, library).communicate() == ("1\n", "")
 
 
-FILES = {"app/main", "app/a.key", "app/conf/B.key", "app/conf/[1]", "app/7", "app/é", "common/c.key", "common/d",
-         ".git/conf"}
+FILES = {
+    "app/main",
+    "app/a.key",
+    "app/conf/B.key",
+    "app/conf/[1]",
+    "app/7",
+    "app/é",
+    "common/c.key",
+    "common/d",
+    ".git/conf",
+}
 
 
 @pytest.fixture
@@ -139,9 +161,16 @@ def project(tmp_path, monkeypatch):
 
 # A pattern, and the files that it keeps back.
 PATTERNS = {
-    "*.key": "app/a.key app/conf/B.key common/c.key", "app/*.key": "app/a.key", "./common/": "common/c.key common/d",
-    "/conf": "", "conf/": "app/conf/B.key app/conf/[1]", r"\[1\]": "app/conf/[1]", "[^d7]": "app/é",
-    "[[:digit:][:upper:]]*": "app/7 app/conf/B.key", ".git": ".git/conf", ".git/c*": ".git/conf",
+    "*.key": "app/a.key app/conf/B.key common/c.key",
+    "app/*.key": "app/a.key",
+    "./common/": "common/c.key common/d",
+    "/conf": "",
+    "conf/": "app/conf/B.key app/conf/[1]",
+    r"\[1\]": "app/conf/[1]",
+    "[^d7]": "app/é",
+    "[[:digit:][:upper:]]*": "app/7 app/conf/B.key",
+    ".git": ".git/conf",
+    ".git/c*": ".git/conf",
     **dict.fromkeys(["**/*.key", "*.{key,pem}", "!main", "../app", ".", "/"], REFUSED),
 }
 
@@ -154,8 +183,11 @@ def test_exclude(cluster, project, pattern, excluded):
         assert parse_files(result.stdout) == parse_files(output) == FILES - set(excluded.split())
         return
     assert "is not supported" in result.stderr
-    for attempt in (lambda: client.submit(LIST_FILES, send=".", exclude=pattern), lambda: zkq.Executor(exclude=pattern),
-                    lambda: client.call("task.attach", task={}, files=[{"path": "."}], exclude=[pattern])):
+    for attempt in (
+        lambda: client.submit(LIST_FILES, send=".", exclude=pattern),
+        lambda: zkq.Executor(exclude=pattern),
+        lambda: client.call("task.attach", task={}, files=[{"path": "."}], exclude=[pattern]),
+    ):
         with pytest.raises(zkq.Invalid, match="is not supported"):
             attempt()
 

@@ -209,8 +209,14 @@ def _limit_mode(new: os.stat_result, path: Path) -> int:
 def _follow_links(name: PurePosixPath, directory: Path, links: dict[PurePosixPath, str]) -> PurePosixPath | None:
     """Return what a name leads to, through the returned and the local links, or None if it leaves the directory."""
     for _ in range(LINKS_MAX):
-        link = next((one for one in [*reversed(name.parents), name] if one.parts and (
-            one in links or (directory / one).is_symlink())), None)
+        link = next(
+            (
+                one
+                for one in [*reversed(name.parents), name]
+                if one.parts and (one in links or (directory / one).is_symlink())
+            ),
+            None,
+        )
         if link is None:
             break
         target = resolve_link(str(link), links[link] if link in links else os.readlink(directory / link))
@@ -231,27 +237,34 @@ def _check_entry(
     if entry.issym():
         target, end = resolve_link(entry.name, entry.linkname), _follow_links(name, directory, links)
         if names[0] != names[1] or target is None or end is None:
-            raise Invalid(f"returned link {entry.name!r} was not created: {entry.linkname!r} might lead out of {directory}")
+            raise Invalid(
+                f"returned link {entry.name!r} was not created: {entry.linkname!r} might lead out of {directory}"
+            )
         if not _is_wanted(str(target), directory, return_spec):
             raise Invalid(f"returned link {entry.name!r} was not created: it leads to a hidden file")
         names += [target, end]
     if any(map(is_trash, names)):
         raise Invalid(f"returned file {entry.name!r} was not written: it is in the trash, or is a link to it")
     if not trusted and any(map(_is_protected, names)):
-        raise Invalid(f"returned file {entry.name!r} was not written: it is hidden, in a .git, or a link to such a file; "
-                      "if you trust the task, pass trust=True")
+        raise Invalid(
+            f"returned file {entry.name!r} was not written: it is hidden, in a .git, or a link to such a file; "
+            "if you trust the task, pass trust=True"
+        )
 
 
 def _is_protected(name: PurePosixPath) -> bool:
     """Like confine_is_protected() of src/files/confine.h. A link to the top directory would expose its hidden files."""
-    return not name.parts or name.parts[0].startswith(".") or any(
-        GIT_NAME.fullmatch(INVISIBLE.sub("", part)) for part in name.parts)
+    return (
+        not name.parts
+        or name.parts[0].startswith(".")
+        or any(GIT_NAME.fullmatch(INVISIBLE.sub("", part)) for part in name.parts)
+    )
 
 
 def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
     """Return False for a hidden file that only a script has requested. Raise Invalid if no pattern matches."""
     patterns = return_spec.get("return", [])
-    if any(_matches(pattern, name) for pattern in patterns[return_spec.get("script_returns", 0):]):
+    if any(_matches(pattern, name) for pattern in patterns[return_spec.get("script_returns", 0) :]):
         return True
     if not any(_matches(pattern, name) for pattern in patterns):
         raise Invalid(f"returned file {name!r}: it matches none of the task's patterns, so it was not written")
@@ -265,7 +278,7 @@ def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
 def _matches(pattern: str, name: str) -> bool:
     """Return whether a pattern of glob(7) matches a file or one of the directories that contain it."""
     wanted, parts = PurePosixPath(pattern).parts, PurePosixPath(name).parts
-    return wanted == parts[:len(wanted)] or len(wanted) <= len(parts) and all(map(_matches_component, wanted, parts))
+    return wanted == parts[: len(wanted)] or len(wanted) <= len(parts) and all(map(_matches_component, wanted, parts))
 
 
 def _matches_component(pattern: str, name: str) -> bool:

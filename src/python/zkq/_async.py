@@ -63,9 +63,11 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
     class BoundOperation(Generic[P, T]):
-        def __call__(self, *args: P.args, **kwargs: P.kwargs) -> T: ...
+        def __call__(self, *args: P.args, **kwargs: P.kwargs) -> T:
+            ...
 
-        def aio(self, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]: ...
+        def aio(self, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]:
+            ...
 
 
 def operation(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> BoundOperation[P, T]:

@@ -65,11 +65,29 @@ class Call:
         pack: pickles the arguments, and returns them with their files. None if they must be kept as they are.
     """
 
-    __slots__ = ("function", "pack", "arguments", "bundle", "error", "keywords", "owner", "index", "batch", "task",
-                 "alone", "attempts", "losses", "is_cancelled")
+    __slots__ = (
+        "function",
+        "pack",
+        "arguments",
+        "bundle",
+        "error",
+        "keywords",
+        "owner",
+        "index",
+        "batch",
+        "task",
+        "alone",
+        "attempts",
+        "losses",
+        "is_cancelled",
+    )
 
     def __init__(
-        self, function: Function, pack: Callable[[], tuple[Pickled, Bundle]], keywords: tuple[str, ...], owner: Owner,
+        self,
+        function: Function,
+        pack: Callable[[], tuple[Pickled, Bundle]],
+        keywords: tuple[str, ...],
+        owner: Owner,
         index: int,
     ) -> None:
         self.function, self.keywords, self.index = function, keywords, index
@@ -133,7 +151,12 @@ class Settings:
     """The options of an executor, and the tasks that follow from them."""
 
     def __init__(
-        self, task: Json, pythons: list[str], max_workers: int | None, calls_max: int | None, exclude: list[str],
+        self,
+        task: Json,
+        pythons: list[str],
+        max_workers: int | None,
+        calls_max: int | None,
+        exclude: list[str],
     ) -> None:
         self.calls_max = min(calls_max or BATCH_CALLS_MAX, BATCH_CALLS_MAX)  # of an automatic batch
         self.task, self.max_workers, self._pythons = dict(task), max_workers, pythons

@@ -175,7 +175,12 @@ class Client:
 
     @operation
     async def array(
-        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str | None = None,
+        self,
+        /,
+        command: Command,
+        indexes: Iterable[int] | str,
+        *,
+        queue: str | None = None,
         **options: Unpack[JobOptions],
     ) -> Job:
         """Like map(), for indexes such as range(100) or "1-9:2". A member also has its index in $ZKQ_INDEX."""
@@ -283,7 +288,13 @@ class Client:
 
     @operation
     async def set_schedule(  # type: ignore[misc]  # name is that of the schedule
-        self, /, name: str, times: str, command: Command, *, queue: str | None = None,
+        self,
+        /,
+        name: str,
+        times: str,
+        command: Command,
+        *,
+        queue: str | None = None,
         **options: Unpack[ScheduleOptions],
     ) -> Schedule:
         """Create or replace a schedule that submits the command at times such as "30 2 * * *" or "@daily".

@@ -213,8 +213,14 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["array"] = _format_indexes(task["array"])
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
     members = _list_members(task) if any("{" in path for path in task.get("send", [])) else []
-    files = Files(task.pop("send", []), task.pop("files", {}), script, exclude=task.pop("exclude", []), members=members,
-                  share=task.pop("share", []))
+    files = Files(
+        task.pop("send", []),
+        task.pop("files", {}),
+        script,
+        exclude=task.pop("exclude", []),
+        members=members,
+        share=task.pop("share", []),
+    )
     text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
     if not task.pop("ignore_directives", (defaults or {}).get("ignore_directives")):
         _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
@@ -225,6 +231,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
 
 def _list_members(task: Json) -> list[tuple[int, Any]]:
     """Return the index and the item of each member of an array. libzkq reports an invalid one."""
+
     def decode_item(item: Any) -> Any:
         if isinstance(item, list):
             return list(map(decode_item, item))
@@ -258,14 +265,14 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     file_options = to_request({name: options.get(name) for name in FILE_OPTIONS})
     options.update(file_options)
     shell = options.pop("shell", origin.get("shell"))
-    members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
-               for task in tasks]
+    members = [
+        make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options}) for task in tasks
+    ]
     common = dict(options)
     if _sends_member_files(file_options):  # every stage has packed them for its own items
         common.update(dict.fromkeys(FILE_OPTIONS))
     defaults = {**origin.get("defaults", {}), **make_task(common)}
-    data = [name for name in ("send", "share", "exclude", "files", "input", "stdin", "stdin_base64")
-            if name in options]
+    data = [name for name in ("send", "share", "exclude", "files", "input", "stdin", "stdin_base64") if name in options]
     for name in origin.get("data", ()):
         if name not in data:
             raise Invalid(f"the job was submitted with the option {name}, which is not stored; add it to defaults")

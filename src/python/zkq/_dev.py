@@ -16,8 +16,17 @@ from typing import Iterator, Mapping
 from ._errors import ConfigError, Error
 from ._registry import cancel_calls
 
-VARIABLES = ("ZKQ_AUTH", "ZKQ_CONFIG", "ZKQ_LAST", "ZKQ_QUEUE", "ZKQ_ROOT", "ZKQ_URL", "ZKQ_WEB_LINK", "ZKQ_WEB_URL",
-             "ZKQ_ZK")
+VARIABLES = (
+    "ZKQ_AUTH",
+    "ZKQ_CONFIG",
+    "ZKQ_LAST",
+    "ZKQ_QUEUE",
+    "ZKQ_ROOT",
+    "ZKQ_URL",
+    "ZKQ_WEB_LINK",
+    "ZKQ_WEB_URL",
+    "ZKQ_ZK",
+)
 # The command of "zkq dev". It exits when its input is closed, so the cluster also stops if this process is killed.
 REPORT_AND_WAIT = "import json, os, sys; print(json.dumps(dict(os.environ)), flush=True); sys.stdin.read()"
 

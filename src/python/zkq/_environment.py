@@ -11,8 +11,10 @@ from ._errors import Json
 from ._outage import log
 
 # These describe the machine, session or user, as in add_own_environment() of src/cli/define/task_options.c.
-OWN_NAMES = re.compile(r"_|DBUS_SESSION_BUS_ADDRESS|DISPLAY|HOME|HOSTNAME|LOGNAME|(OLD)?PWD|SHLVL|TERM|TMPDIR|USER|"
-                       r"XDG_RUNTIME_DIR|(CUDA|HIP|NVIDIA|ROCR)_VISIBLE_DEVICES|(SSH|ZKQ)_.*")
+OWN_NAMES = re.compile(
+    r"_|DBUS_SESSION_BUS_ADDRESS|DISPLAY|HOME|HOSTNAME|LOGNAME|(OLD)?PWD|SHLVL|TERM|TMPDIR|USER|"
+    r"XDG_RUNTIME_DIR|(CUDA|HIP|NVIDIA|ROCR)_VISIBLE_DEVICES|(SSH|ZKQ)_.*"
+)
 VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=[^\ud800-\udfff]*")  # surrogates stand for bytes that are not UTF-8
 
 try:  # this includes the changes that the program has made before it imported zkq
@@ -36,14 +38,22 @@ def separate_inherited(task: Json) -> None:
 
 def find_changed(task: Json) -> dict[str, str]:
     """Return the variables that the program has set, except for those that a task has, or overrides."""
-    return {name: value for name, value in dict(os.environ).items() if _is_passed(name, value)
-            and f"{name}={value}" not in _initial and name not in task.get("env", ())
-            and task.get("inherited_env", {}).get(name) != value}
+    return {
+        name: value
+        for name, value in dict(os.environ).items()
+        if _is_passed(name, value)
+        and f"{name}={value}" not in _initial
+        and name not in task.get("env", ())
+        and task.get("inherited_env", {}).get(name) != value
+    }
 
 
 def warn_of_changes(variables: Mapping[str, str]) -> None:
     """Name each variable once."""
     if names := sorted(variables.keys() - _reported):
         _reported.update(names)
-        log.warning("calls do not inherit the environment variables that this program has set: %s; pass them with "
-                    "Executor(env={NAME: VALUE})", ", ".join(names))
+        log.warning(
+            "calls do not inherit the environment variables that this program has set: %s; pass them with "
+            "Executor(env={NAME: VALUE})",
+            ", ".join(names),
+        )

@@ -91,8 +91,10 @@ class Executor(concurrent.futures.Executor):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
         for path in [*fields.get("send", []), *fields.get("share", [])]:
             if os.path.normpath(path).split("/")[0] == "..":
-                raise ValueError(f"{path}: calls would not find this path, because the worker has it as "
-                                 f"{os.path.basename(os.path.abspath(path))!r}; send its absolute path, and use that name")
+                raise ValueError(
+                    f"{path}: calls would not find this path, because the worker has it as "
+                    f"{os.path.basename(os.path.abspath(path))!r}; send its absolute path, and use that name"
+                )
         send, share = ([os.path.abspath(path) for path in fields.pop(name, [])] for name in ("send", "share"))
         exclude = fields.pop("exclude", [])
         self._file_options = FileOptions(send, fields.pop("files", {}), os.getcwd(), exclude, share)
@@ -161,8 +163,10 @@ class Executor(concurrent.futures.Executor):
         pack = functools.partial(self._pack, modules=modules, bundles=bundles, mapped=(fn, definitions))
 
         def add(count: int | None) -> None:
-            calls = [Call(function, functools.partial(pack, args), (), outcomes, index)
-                     for index, args in itertools.islice(items, count and count - count % step)]
+            calls = [
+                Call(function, functools.partial(pack, args), (), outcomes, index)
+                for index, args in itertools.islice(items, count and count - count % step)
+            ]
             outcomes.tasks += [None] * len(calls)
             if calls:
                 self._add(outcomes, calls)
@@ -232,7 +236,10 @@ class Executor(concurrent.futures.Executor):
         return context
 
     def _pack(
-        self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle],
+        self,
+        objects: Sequence[Any],
+        modules: set[str],
+        bundles: list[Bundle],
         mapped: tuple[object, list[Any]] | None = None,
     ) -> tuple[Pickled, Bundle]:
         """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once.

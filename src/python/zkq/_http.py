@@ -62,11 +62,14 @@ def _parse_url(url: str) -> urllib.parse.SplitResult:
     except ValueError:
         raise ConfigError("cannot use the URL: expected https://HOST[:PORT][/PATH]") from None
     if re.search(r"[^!-~]|[@?#\\]", url):
-        raise ConfigError("cannot use the URL: it must not have a user, a query, or characters other than printable "
-                          "ASCII")
+        raise ConfigError(
+            "cannot use the URL: it must not have a user, a query, or characters other than printable " "ASCII"
+        )
     if parts.scheme == "http" and not _is_loopback(parts.hostname):
-        raise ConfigError("cannot use the URL: access keys would cross the network unencrypted; use https://, or a "
-                          "tunnel to localhost")
+        raise ConfigError(
+            "cannot use the URL: access keys would cross the network unencrypted; use https://, or a "
+            "tunnel to localhost"
+        )
     return parts
 
 

@@ -28,8 +28,24 @@ from typing import Any, Iterator
 from ._runner import compute_checksum, find_member, list_defaults, list_functions
 
 # The methods that change a dict, list or set.
-MUTATORS = {"add", "append", "clear", "difference_update", "discard", "extend", "insert", "intersection_update", "pop",
-            "popitem", "remove", "reverse", "setdefault", "sort", "symmetric_difference_update", "update"}
+MUTATORS = {
+    "add",
+    "append",
+    "clear",
+    "difference_update",
+    "discard",
+    "extend",
+    "insert",
+    "intersection_update",
+    "pop",
+    "popitem",
+    "remove",
+    "reverse",
+    "setdefault",
+    "sort",
+    "symmetric_difference_update",
+    "update",
+}
 
 parse = functools.lru_cache(maxsize=128)(ast.parse)
 
@@ -43,8 +59,10 @@ def is_installed(path: str) -> bool:
     return "/site-packages/" in path or "/dist-packages/" in path or path.startswith(_INSTALLED)
 
 
-_INSTALLED = tuple(Path(path).absolute().as_posix() + "/" for path in (
-    sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages()))
+_INSTALLED = tuple(
+    Path(path).absolute().as_posix() + "/"
+    for path in (sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages())
+)
 
 
 def _record(spec: Any, replace: bool) -> Path | None:
@@ -85,8 +103,12 @@ class ImportedPackage:
             is_member = module_name.partition(".")[0] == name and type(module) is types.ModuleType  # not a lazy one
             if is_member and (path := _record(vars(module).get("__spec__"), replace=False)):
                 self._add_module(module_name, module, path, is_unchanged)
-        self._functions = [function for namespace in self._namespaces for value in list(namespace.values())
-                           for function in list_functions(value)]
+        self._functions = [
+            function
+            for namespace in self._namespaces
+            for value in list(namespace.values())
+            for function in list_functions(value)
+        ]
         self._objects = self._list_objects()
         if self.texts.items() <= _texts.items():
             _last_seen[name] = self
@@ -161,9 +183,14 @@ def _get_name(node: Any) -> str:
 @functools.lru_cache(maxsize=1024)
 def _find_containers(text: bytes) -> list[str]:
     """Return the names of the literal dicts, lists and sets that the module itself does not change."""
-    return [prefix + _get_target(node) for prefix, node in _list_statements(parse(text))
-            if _get_target(node) and isinstance(getattr(node, "value", None), (ast.Dict, ast.List, ast.Set))
-            and _get_target(node) not in _find_variables(text) and _literal_differs(node.value, None)]
+    return [
+        prefix + _get_target(node)
+        for prefix, node in _list_statements(parse(text))
+        if _get_target(node)
+        and isinstance(getattr(node, "value", None), (ast.Dict, ast.List, ast.Set))
+        and _get_target(node) not in _find_variables(text)
+        and _literal_differs(node.value, None)
+    ]
 
 
 def _list_statements(scope: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:

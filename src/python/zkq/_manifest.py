@@ -75,8 +75,12 @@ def split(data: bytes, size: int = PIECE_BYTES) -> Iterator[bytes]:
 def _check_unchanged(entry: Entry, file: BinaryIO, is_complete: bool = True) -> None:
     old = entry.status
     new = old and os.fstat(file.fileno())
-    if not is_complete or old and new and not (
-            os.path.samestat(old, new) and (old.st_size, old.st_mtime_ns) == (new.st_size, new.st_mtime_ns)):
+    if (
+        not is_complete
+        or old
+        and new
+        and not (os.path.samestat(old, new) and (old.st_size, old.st_mtime_ns) == (new.st_size, new.st_mtime_ns))
+    ):
         raise Invalid(f"send: {entry.name} changed while it was being read; wait until it is complete, or exclude it")
 
 
@@ -99,8 +103,10 @@ def compute_digest(entries: list[Entry]) -> str:
 
     def describe(entry: Entry, mask: int) -> bytes:
         mode = entry.mode & mask if entry.kind == FILE else 0
-        return os.fsencode(f"{entry.name}\0{entry.kind} {int(MEMBER in entry.flags)} {mode:o} {entry.size} "
-                           f"{entry.link or entry.checksum}\0")
+        return os.fsencode(
+            f"{entry.name}\0{entry.kind} {int(MEMBER in entry.flags)} {mode:o} {entry.size} "
+            f"{entry.link or entry.checksum}\0"
+        )
 
     for entry, following in zip(entries, [entry.name for entry in entries[1:]] + [""]):
         if entry.kind != DIRECTORY:

@@ -103,8 +103,10 @@ class Bundle:
         """Describe the sent file that is at or below this absolute path."""
         for one in [path, *(top for top in self.places if Path(top).is_relative_to(path))]:
             if copy := self._find_copy(one):
-                return (f"the call has looked for {one}, which the worker has as {copy!r} in $ZKQ_SCRATCH, "
-                        "its default directory; pass that relative path")
+                return (
+                    f"the call has looked for {one}, which the worker has as {copy!r} in $ZKQ_SCRATCH, "
+                    "its default directory; pass that relative path"
+                )
         return None
 
     def find_unsent(self, patterns: Iterable[str], exclude: list[str]) -> str | None:
@@ -120,8 +122,10 @@ class Bundle:
                     is_sent = name in self._sent and not os.path.isabs(pattern) or path == get_script()
                     if not is_sent and not is_excluded([*exclude, "__pycache__"], name):
                         top = next((one for one in reversed(Path(name).parents) if str(one) not in self._sent), name)
-                        return (f"the call has looked for {path}, which exists on the client but was not sent; use "
-                                f"Executor(send={os.path.join(root, top)!r}), or exclude=... if calls do not need it")
+                        return (
+                            f"the call has looked for {path}, which exists on the client but was not sent; use "
+                            f"Executor(send={os.path.join(root, top)!r}), or exclude=... if calls do not need it"
+                        )
         return None
 
 
@@ -155,8 +159,11 @@ class Snapshot:
         self._add_modules(modules)
         self.local_paths = {name: _find_local(name) for name in sorted(_list_local_names().union(self.packages))}
         for path in self.edited.keys() - (old.edited if old else {}).keys():
-            log.warning("%s has changed since it was imported; calls do not use the new version until you reload it "
-                        "with importlib.reload()", path)
+            log.warning(
+                "%s has changed since it was imported; calls do not use the new version until you reload it "
+                "with importlib.reload()",
+                path,
+            )
         places = {name: list(map(self.get_place, tops)) for name, tops in self.local_paths.items()}
         expected = sorted(entry for package in self.packages.values() for entry in package.expected)
         self._contents[_runner.LOCAL_FILE] = json.dumps([places, expected, self._list_copies()])
@@ -185,9 +192,12 @@ class Snapshot:
     def _list_copies(self) -> dict[str, str]:
         """Return the name on the worker for the file or the directories of each top-level module that is sent."""
         sent = self._options.send + self._options.share
-        return {str(top): self._locate_copy(name, top).as_posix()
-                for name, tops in self.local_paths.items() for top in tops
-                if name in self.packages or any(map(top.is_relative_to, sent))}
+        return {
+            str(top): self._locate_copy(name, top).as_posix()
+            for name, tops in self.local_paths.items()
+            for top in tops
+            if name in self.packages or any(map(top.is_relative_to, sent))
+        }
 
     def covers(self, modules: set[str]) -> bool:
         """Return whether the bundle has the current code and files for these modules."""

@@ -12,13 +12,21 @@ from typing import Iterable
 from ._errors import Invalid
 
 # An element of a pattern: a set in brackets, or a character that may be escaped.
-ELEMENT = re.compile(r"\[(?P<negation>[!^]|(?![!^]))"
-                     r"(?P<set>(?:\]|(?!\]))(?:\[:\w+:\]|\\.|(?!\[:\w+:\])[^]\\])*)\]|\\?.", re.S)
+ELEMENT = re.compile(
+    r"\[(?P<negation>[!^]|(?![!^]))" r"(?P<set>(?:\]|(?!\]))(?:\[:\w+:\]|\\.|(?!\[:\w+:\])[^]\\])*)\]|\\?.", re.S
+)
 # An element of a set: a class, a character or a range.
 SET_ELEMENT = re.compile(r"\[:(\w+):\]|\\?(.)(?:-\\?(.))?", re.S)
 CLASSES = {
-    "alnum": r"[^\W_]", "alpha": r"[^\W0-9_]", "blank": r"[ \t]", "cntrl": r"[\0-\x1f\x7f]", "digit": "[0-9]",
-    "graph": r"[^\0- \x7f]", "print": r"[^\0-\x1f\x7f]", "punct": r"[^\0- \x7f\w]|_", "space": r"\s",
+    "alnum": r"[^\W_]",
+    "alpha": r"[^\W0-9_]",
+    "blank": r"[ \t]",
+    "cntrl": r"[\0-\x1f\x7f]",
+    "digit": "[0-9]",
+    "graph": r"[^\0- \x7f]",
+    "print": r"[^\0-\x1f\x7f]",
+    "punct": r"[^\0- \x7f\w]|_",
+    "space": r"\s",
     "xdigit": "[0-9A-Fa-f]",
 }
 CASED_MAX = 0x20000  # no later character has a case
@@ -30,8 +38,9 @@ def check_patterns(patterns: Iterable[str]) -> None:
     for pattern in patterns:
         is_foreign = "**" in pattern or pattern.startswith("!") or ("{" in pattern and "}" in pattern)
         if is_foreign or not pattern.strip("./") or ".." in pattern.split("/"):
-            raise Invalid(f"exclude: {pattern!r} is not supported; give a list of names or relative paths with *, ? "
-                          "or [...]")
+            raise Invalid(
+                f"exclude: {pattern!r} is not supported; give a list of names or relative paths with *, ? " "or [...]"
+            )
 
 
 def is_excluded(patterns: Iterable[str], name: str) -> bool:

@@ -89,8 +89,7 @@ def pickle_objects(objects: Sequence[Any], modules: set[str], definitions: list[
     # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
     for value in objects:
         pickler.dump(value)
-        parts += (bytes(part) if len(part) < SHARED_MIN else Blob.of(memoryview(part))
-                  for part in _join(chunks.parts))
+        parts += (bytes(part) if len(part) < SHARED_MIN else Blob.of(memoryview(part)) for part in _join(chunks.parts))
         chunks.parts.clear()
     return Pickled(len(objects), tuple(parts), tuple(buffers))
 
@@ -115,7 +114,9 @@ def shares_variables(definitions: list[Any], others: list[Any]) -> bool:
             return True
         for name in _list_global_names(function.__code__):
             value = function.__globals__.get(name, vars(builtins).get(name))
-            if value is not NotImplemented and not isinstance(value, (type, types.BuiltinFunctionType, types.ModuleType)):
+            if value is not NotImplemented and not isinstance(
+                value, (type, types.BuiltinFunctionType, types.ModuleType)
+            ):
                 return True
     return False
 

@@ -66,8 +66,15 @@ THREAD_VARIABLES += ["LOKY_MAX_CPU_COUNT", "POLARS_MAX_THREADS"]
 SINGLETON_MODULES = {"dataclasses", "numpy.random.mtrand", "random"}
 CACHED_FUNCTION: Any = type(functools.lru_cache(None)(abs))
 # These modules only look for code, or announce the pattern for which they list a directory.
-SEARCHING_MODULES = ("glob.", "importlib._bootstrap", "importlib.metadata.", "importlib_metadata.", "pathlib.",
-                     "pkg_resources.", "pkgutil.")
+SEARCHING_MODULES = (
+    "glob.",
+    "importlib._bootstrap",
+    "importlib.metadata.",
+    "importlib_metadata.",
+    "pathlib.",
+    "pkg_resources.",
+    "pkgutil.",
+)
 GLOB_EVENT = "glob.glob/2" if sys.version_info >= (3, 10) else "glob.glob"
 PATH_EVENTS = {"open": "", "os.listdir": "*", "os.scandir": "*", "pathlib.Path.glob": "", "pathlib.Path.rglob": "**"}
 
@@ -169,7 +176,9 @@ def compute_checksum(value: Any) -> int:
     elif issubclass(kind, type):
         parts = list(filter(list_functions, vars(value).values()))
     elif parts:
-        parts = [part for one in parts for part in (one.__code__, *list_defaults(one)) if type(part).__hash__ is not None]
+        parts = [
+            part for one in parts for part in (one.__code__, *list_defaults(one)) if type(part).__hash__ is not None
+        ]
     try:
         return zlib.crc32(marshal.dumps(list(map(compute_checksum, parts)) or value, 2))  # version 2 has no references
     except ValueError:
@@ -364,8 +373,10 @@ class PoolGuard:
         if isinstance(value, (type, types.FunctionType, CACHED_FUNCTION)) and value.__module__ == "__main__":
             name = value.__qualname__.split(".")[0]
             if threading.current_thread() in self._older_pools.get(name, ()):
-                raise pickle.PicklingError(f"the pool was started before {name} was sent to the worker; "
-                                           f"start the pool in this call, or move {name} to a module")
+                raise pickle.PicklingError(
+                    f"the pool was started before {name} was sent to the worker; "
+                    f"start the pool in this call, or move {name} to a module"
+                )
         return NotImplemented
 
 

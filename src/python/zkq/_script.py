@@ -22,10 +22,14 @@ INSTALLED = re.compile(r"/(bin|etc|lib|nix|opt|sbin|snap|usr)/")
 DIRECTIVE = re.compile(r"\s*#(ZKQ(?![A-Za-z0-9_])|\s*[ZKQzkq]{3}[\s:]+-)")
 # These are followed by a program or script; see src/definition/text/directive.c.
 # A launcher may have other arguments first.
-INTERPRETER = re.compile(r"(.*/)?(\.|ash|bash|csh|dash|do|elif|else|exec|fish|if|julia|ksh|node|perl|php|pipefail|python"
-                         r"|Rscript|ruby|sh|source|tcsh|then|zsh)(\d[\d.]*)?")
-LAUNCHER = re.compile(r"(.*/)?(chrt|doas|env|flock|ionice|mpiexec|mpirun|nice|nohup|numactl|runuser|setsid|srun|stdbuf"
-                      r"|strace|su|sudo|taskset|time|timeout|xargs)")
+INTERPRETER = re.compile(
+    r"(.*/)?(\.|ash|bash|csh|dash|do|elif|else|exec|fish|if|julia|ksh|node|perl|php|pipefail|python"
+    r"|Rscript|ruby|sh|source|tcsh|then|zsh)(\d[\d.]*)?"
+)
+LAUNCHER = re.compile(
+    r"(.*/)?(chrt|doas|env|flock|ionice|mpiexec|mpirun|nice|nohup|numactl|runuser|setsid|srun|stdbuf"
+    r"|strace|su|sudo|taskset|time|timeout|xargs)"
+)
 OPTION = re.compile(r"-.*|\d[\d.]*.?|.*=.*", re.DOTALL)
 SLURM = re.compile(r"^[ \t]*(#SBATCH)|^[^#\n]*?(SLURMD?_[A-Z_]+)", re.MULTILINE)
 
@@ -68,8 +72,10 @@ def _has_directives(text: str) -> bool:
 
 def _check_text(name: str, text: str) -> None:
     if _has_directives(text):
-        raise Invalid(f"{name} has #ZKQ lines, which only the zkq command reads; remove them, and give their options as "
-                      "arguments, such as cpus=4; if it is only data, add ignore_directives=True")
+        raise Invalid(
+            f"{name} has #ZKQ lines, which only the zkq command reads; remove them, and give their options as "
+            "arguments, such as cpus=4; if it is only data, add ignore_directives=True"
+        )
     found = SLURM.search(text)
     if found and "ZKQ_" not in text:
         warnings.warn(f"{name}: zkq does not support {found[1] or found[2]}; zkq-cookbook(7) has the equivalents")
@@ -84,7 +90,9 @@ def _find_programs(words: list[str]) -> Iterator[tuple[str, bool]]:
         if is_code and not word.startswith("-"):
             _check_text("the command", word)
             yield word, True
-            for command in re.split(r"[;|&\n`()]", re.sub(r"(?m)^\s*#.*", "", re.sub(r"(?s)(<<[^\n]*).*", r"\1", word))):
+            for command in re.split(
+                r"[;|&\n`()]", re.sub(r"(?m)^\s*#.*", "", re.sub(r"(?s)(<<[^\n]*).*", r"\1", word))
+            ):
                 yield from _find_programs(re.findall(r"[^\s'\"<>]+", command))
             expected, has_program = False, True
         elif LAUNCHER.fullmatch(word) or INTERPRETER.fullmatch(word):
@@ -92,7 +100,9 @@ def _find_programs(words: list[str]) -> Iterator[tuple[str, bool]]:
         elif not OPTION.fullmatch(word):
             yield word, has_program
             expected, has_program = False, True
-        is_code = word.startswith("-") and (is_code or ((expected or launches) and bool(re.fullmatch(r"-\w*c\w*", word))))
+        is_code = word.startswith("-") and (
+            is_code or ((expected or launches) and bool(re.fullmatch(r"-\w*c\w*", word)))
+        )
 
 
 def check(argv: list[str], cwd: str | None, stdin: str, files: Files) -> None:

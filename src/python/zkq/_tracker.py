@@ -162,7 +162,8 @@ class Tracker:
         if _has_running_loop():
             self._broken = concurrent.futures.BrokenExecutor(
                 "threads share one asyncio event loop here, as under gevent, and it is in use; "
-                "use one executor, or shut the other one down first")
+                "use one executor, or shut the other one down first"
+            )
             self._loop.close()
             self._ended.set()
             self._ready.set()

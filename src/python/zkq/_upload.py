@@ -75,8 +75,13 @@ class Files:
     """The files that the options "send" and "files" describe. Their contents are read when they are packed."""
 
     def __init__(
-        self, paths: list[str], contents: Mapping[str, str | bytes], script: str | None = None, directory: str = ".",
-        exclude: Sequence[str] = (), members: Sequence[tuple[int, str | list[str] | None]] = (),
+        self,
+        paths: list[str],
+        contents: Mapping[str, str | bytes],
+        script: str | None = None,
+        directory: str = ".",
+        exclude: Sequence[str] = (),
+        members: Sequence[tuple[int, str | list[str] | None]] = (),
         share: Sequence[str] = (),
     ) -> None:
         """script is the name of the file that the task executes. The names of paths are relative to directory.
@@ -97,19 +102,27 @@ class Files:
         tops = [(_archive.name_of(path, directory), path, False) for path in paths if path not in templates]
         for path in {path for template in templates for member in members for path in expand_path(template, *member)}:
             if os.path.isabs(path) or ".." in path.split("/") or not _is_within(path, directory):
-                raise Invalid(f"send: {path}: the file of a member must have a relative path without '..', and must "
-                              "not lead out of the current directory")
+                raise Invalid(
+                    f"send: {path}: the file of a member must have a relative path without '..', and must "
+                    "not lead out of the current directory"
+                )
             tops.append((os.path.normpath(path), path, True))
-        self._followed = {str(part) for name in [*contents, *(top[0] for top in tops)]
-                          for part in [name, *PurePosixPath(name).parents]}
+        self._followed = {
+            str(part)
+            for name in [*contents, *(top[0] for top in tops)]
+            for part in [name, *PurePosixPath(name).parents]
+        }
         for name, data in contents.items():
             _archive.check_name(name)
             self.add_missing(os.path.normpath(name), data.encode() if isinstance(data, str) else data)
         for name, path, of_member in tops:
             if _archive.is_trash(name) or _archive.is_trash(os.path.realpath(path)):
-                raise Invalid(f"send: {path}: the trash is never sent; leave it out, or move the file out of .zkq-trash")
+                raise Invalid(
+                    f"send: {path}: the trash is never sent; leave it out, or move the file out of .zkq-trash"
+                )
             is_external = not os.path.exists(os.path.join(directory, name)) or not os.path.samefile(
-                path, os.path.join(directory, name))
+                path, os.path.join(directory, name)
+            )
             self._walk(name, path, path, {MEMBER} if of_member else {EXTERNAL} if is_external else set())
 
     def add_missing(self, name: str, source: str | bytes, replace: bool = False) -> None:

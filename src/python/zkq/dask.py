@@ -56,18 +56,38 @@ LAUNCHER = "zkq_dask_worker.py"  # the name of _dask_worker.py on the worker
 log = logging.getLogger("zkq.dask")
 
 # dask-jobqueue requires all of these settings. Users can override them under jobqueue.zkq in Dask's configuration.
-dask.config.update_defaults({"jobqueue": {"zkq": {
-    **dict.fromkeys(["cores", "memory", "processes", "python", "interface", "local-directory", "log-directory",
-                     "shared-temp-directory", "extra", "env-extra", "job-extra", "walltime"]),
-    "name": "dask-worker",
-    "queue": None,
-    "death-timeout": 60,
-    "shebang": "#!/bin/sh",
-    "worker-command": "distributed.cli.dask_worker",
-    "worker-extra-args": [],
-    "job-script-prologue": [],
-    "scheduler-options": {},
-}}})
+dask.config.update_defaults(
+    {
+        "jobqueue": {
+            "zkq": {
+                **dict.fromkeys(
+                    [
+                        "cores",
+                        "memory",
+                        "processes",
+                        "python",
+                        "interface",
+                        "local-directory",
+                        "log-directory",
+                        "shared-temp-directory",
+                        "extra",
+                        "env-extra",
+                        "job-extra",
+                        "walltime",
+                    ]
+                ),
+                "name": "dask-worker",
+                "queue": None,
+                "death-timeout": 60,
+                "shebang": "#!/bin/sh",
+                "worker-command": "distributed.cli.dask_worker",
+                "worker-extra-args": [],
+                "job-script-prologue": [],
+                "scheduler-options": {},
+            }
+        }
+    }
+)
 
 
 class _LocalModules:
@@ -191,8 +211,11 @@ class ZkqJob(Job):
         if self._runner:
             await asyncio.wait([self._runner], timeout=CLOSE_WAIT_S)
             if not self._runner.done():
-                log.warning("Dask worker %s is not cancelled yet; if this program ends first, use 'zkq cancel %s'",
-                            self.name, self.job_id or self._options["name"])
+                log.warning(
+                    "Dask worker %s is not cancelled yet; if this program ends first, use 'zkq cancel %s'",
+                    self.name,
+                    self.job_id or self._options["name"],
+                )
 
     async def _run(self) -> None:
         try:

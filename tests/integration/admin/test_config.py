@@ -50,7 +50,7 @@ class Reload(unittest.TestCase):
             dispatcher = cluster.dispatcher("d1")
             worker = cluster.worker("w1", 2)
             cluster.ready(1)
-            one, = cluster.submit("sh", "-c", 'echo $$ >> "$1"; exec sleep 1000', "sh", ledger.path)
+            (one,) = cluster.submit("sh", "-c", 'echo $$ >> "$1"; exec sleep 1000', "sh", ledger.path)
             cluster.wait(ledger.lines, 20, "the task runs")
 
             path = configure(cluster, "[worker]\ndrain-deadline = 10x\n[log]\nlog-format = xml\n")
@@ -65,14 +65,16 @@ class Reload(unittest.TestCase):
             done = cluster.zkq("submit", "-w", "-c", "/dev/null", "--", "true")
             self.assertEqual(done.returncode, 0, done.stderr)
             done = cluster.zkq("status")
-            self.assertEqual(done.returncode, 0, done.stderr)     # [worker] and [log] are not for commands
+            self.assertEqual(done.returncode, 0, done.stderr)  # [worker] and [log] are not for commands
 
             configure(cluster, "[worker]\ndrain-deadline = 1s\nhttp-address = 127.0.0.9:0\n[log]\nlog-format = json\n")
             for daemon in (dispatcher, worker):
                 daemon.signal(signal.SIGHUP)
                 cluster.wait(lambda d=daemon: "changed: log-format = json" in d.log(), 20, "%s reads it" % daemon.name)
             cluster.wait(lambda: "changed: drain-deadline = 1s" in worker.log(), 20, "the deadline changes")
-            cluster.wait(lambda: "http-address = 127.0.0.9:0 needs a restart" in worker.log(), 20, "it says what cannot change")
+            cluster.wait(
+                lambda: "http-address = 127.0.0.9:0 needs a restart" in worker.log(), 20, "it says what cannot change"
+            )
             self.assertTrue(running(int(ledger.lines()[0][0])))
             self.assertEqual(worker.terminate(), 0)
             self.assertFalse(running(int(ledger.lines()[0][0])))
@@ -99,8 +101,11 @@ class Reload(unittest.TestCase):
     def test_check_config(self):
         with Cluster() as cluster:
             path = configure(cluster, "[zookeeper]\nzk = a:1,\n  b:2\n[worker]\nslots = 3\n[client]\ntimeout = 5s\n")
-            for program, line in (("zkq", "timeout = 5s ; %s:7" % path), ("zkq-worker", "slots = 3 ; %s:5" % path),
-                                  ("zkq-dispatcher", "session-timeout = 10s ; default")):
+            for program, line in (
+                ("zkq", "timeout = 5s ; %s:7" % path),
+                ("zkq-worker", "slots = 3 ; %s:5" % path),
+                ("zkq-dispatcher", "session-timeout = 10s ; default"),
+            ):
                 environment = dict(cluster.environment)
                 environment.pop("ZKQ_ZK")
                 done = self.check(cluster, program, environment)
@@ -112,13 +117,22 @@ class Reload(unittest.TestCase):
                 configure(cluster, good + "[zookeeper]\nrooot = /x\n")
                 done = self.check(cluster, program, environment)
                 self.assertEqual((done.returncode, done.stdout), (78, ""))
-                self.assertEqual(done.stderr, "%s: %s:9: unknown key 'rooot' in [zookeeper]; did you mean 'root'?\n" % (program, path))
+                self.assertEqual(
+                    done.stderr,
+                    "%s: %s:9: unknown key 'rooot' in [zookeeper]; did you mean 'root'?\n" % (program, path),
+                )
                 configure(cluster, good)
 
     @staticmethod
     def check(cluster, program, environment):
-        return subprocess.run(cluster.program(program) + ["--check-config"], env=environment, capture_output=True, text=True,
-                              timeout=60, check=False)
+        return subprocess.run(
+            cluster.program(program) + ["--check-config"],
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
 
 
 class Manager:

@@ -30,7 +30,9 @@ def advised(cluster, root=ROOT):
     text = cluster.zkq("admin", "fsck", "--root=" + root).stdout
     commands = {line.partition("-> zkq ")[2].partition(": ")[0] for line in text.splitlines() if "-> zkq " in line}
     for command in sorted(commands):
-        done = subprocess.run(cluster.program("zkq") + shlex.split(command), capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            cluster.program("zkq") + shlex.split(command), capture_output=True, text=True, check=False
+        )
         if done.returncode not in (0, 1):
             raise AssertionError("zkq %s: exit %d: %s" % (command, done.returncode, done.stderr))
     return sorted(commands)
@@ -44,7 +46,9 @@ class Transfer(unittest.TestCase):
     def interrupt(self, cluster, path):
         """An import is killed in the middle: another file is not mixed with it, no dispatcher takes it for a tree."""
         for _ in range(20):
-            process = subprocess.Popen(cluster.program("zkq") + ["admin", "import", "--file=" + path], env=cluster.environment)
+            process = subprocess.Popen(
+                cluster.program("zkq") + ["admin", "import", "--file=" + path], env=cluster.environment
+            )
             while process.poll() is None and not cluster.client.exists(QUEUE + "/tasks"):
                 pass
             process.kill()
@@ -67,11 +71,13 @@ class Transfer(unittest.TestCase):
         """Tasks in every state are exported from a busy cluster; after the import each has exactly one result."""
         with Cluster() as old, Cluster() as new:
             ledger = Ledger(new.folder)
-            again = {"argv": ["sh", "-c", 'echo "$ZKQ_ID" "$ZKQ_ATTEMPT" >> "$0"; [ -e "$0.go" ] || sleep 1000', ledger.path]}
+            again = {
+                "argv": ["sh", "-c", 'echo "$ZKQ_ID" "$ZKQ_ATTEMPT" >> "$0"; [ -e "$0.go" ] || sleep 1000', ledger.path]
+            }
             old.dispatcher("d1")
             old.worker("w1", 3)
             old.ready(1)
-            done = old.submit_many([{"noop": True}] * 520)      # more than one segment, in batches
+            done = old.submit_many([{"noop": True}] * 520)  # more than one segment, in batches
             old.wait_ended(520, 60)
             failed = old.submit("false")
             running = old.submit_many([again] * 3)
@@ -96,8 +102,14 @@ class Transfer(unittest.TestCase):
             # Strangers who only look like an export, or are cut off, change nothing.
             with open(path, "rb") as file:
                 whole = file.read()
-            for text, why in ((b"", "truncated"), (b"{}\n", "line 1"), (whole[:-30], "line"), (whole[:whole[:-1].rindex(b"\n") + 1], "truncated"),
-                              (b"\0" * 50, "line 1"), (whole + whole, "after the end")):
+            for text, why in (
+                (b"", "truncated"),
+                (b"{}\n", "line 1"),
+                (whole[:-30], "line"),
+                (whole[: whole[:-1].rindex(b"\n") + 1], "truncated"),
+                (b"\0" * 50, "line 1"),
+                (whole + whole, "after the end"),
+            ):
                 with open(new.folder + "/bad", "wb") as file:
                     file.write(text)
                 out = new.zkq("admin", "import", "--file=" + new.folder + "/bad")
@@ -106,8 +118,11 @@ class Transfer(unittest.TestCase):
             self.assertFalse(new.client.exists(ROOT))
             out = new.zkq("admin", "import", "--root=/nothing/zkq", "--file=" + path)
             self.assertEqual(out.returncode, 1, out.stderr)
-            self.assertIn("cannot create /nothing/zkq: %s/nothing does not exist; create it, or choose another root\n"
-                          % new.ensemble.chroot, out.stderr)
+            self.assertIn(
+                "cannot create /nothing/zkq: %s/nothing does not exist; create it, or choose another root\n"
+                % new.ensemble.chroot,
+                out.stderr,
+            )
             self.interrupt(new, path)
             out = new.zkq("admin", "import", "--json", "--file=" + path)
             self.assertEqual(out.returncode, 0, out.stderr)
@@ -172,7 +187,9 @@ class Transfer(unittest.TestCase):
                 out = old.zkq("admin", "import", "--json", "--root=" + other, "--file=" + path)
                 self.assertEqual(out.returncode, 0, out.stderr)
                 counts = json.loads(out.stdout)
-                self.assertEqual(counts["tasks"] + counts["inbox"] + counts["results"], len(ids) + 20 * (turn + 1), counts)
+                self.assertEqual(
+                    counts["tasks"] + counts["inbox"] + counts["results"], len(ids) + 20 * (turn + 1), counts
+                )
                 code, items = fsck(old, "--root=" + other)
                 self.assertEqual((code, items), (0, []))
             # What is only on its way is no damage.
@@ -200,8 +217,12 @@ class Transfer(unittest.TestCase):
             for token, data in (("a" * 12, b"started"), ("b" * 12, b"")):
                 task = name % (hashed, token)
                 client.create("%s/tasks/0/%s" % (QUEUE, task), PLAIN.encode())
-                client.create("%s/%d:default:0:%s:1:%s" % (folder, len(token), task, "0" * 32) if token[0] == "a" else
-                              "%s/%d:default:0:%s:1:%s" % (folder, 13, task, "0" * 32), data)
+                client.create(
+                    "%s/%d:default:0:%s:1:%s" % (folder, len(token), task, "0" * 32)
+                    if token[0] == "a"
+                    else "%s/%d:default:0:%s:1:%s" % (folder, 13, task, "0" * 32),
+                    data,
+                )
             out = cluster.zkq("admin", "export")
             done = cluster.zkq("admin", "import", "--json", "--root=/copy", text=out.stdout)
             self.assertEqual(done.returncode, 0, done.stderr)
@@ -239,9 +260,17 @@ class Damage(unittest.TestCase):
         code, items = fsck(cluster)
         self.assertEqual(code, 1 if error else 0, items)
         self.assertTrue(items, "nothing was found")
-        self.assertTrue([item for item in items if item["check"] == check and text in item["value"] and item["level"] == (
-            "error" if error else "note")], items)
-        self.assertEqual(any(item["next"].startswith("zkq admin fsck --repair: ") for item in items), mends is True, items)
+        self.assertTrue(
+            [
+                item
+                for item in items
+                if item["check"] == check and text in item["value"] and item["level"] == ("error" if error else "note")
+            ],
+            items,
+        )
+        self.assertEqual(
+            any(item["next"].startswith("zkq admin fsck --repair: ") for item in items), mends is True, items
+        )
         code, items = fsck(cluster, "--repair")
         if mends == "delete":
             self.assertEqual([item for item in items if item["level"] == "repaired"], [])
@@ -286,46 +315,196 @@ class Damage(unittest.TestCase):
                 make(folder, report.encode())
                 for number, of in enumerate(claims_of, 1):
                     make("%s/%d:default:0:%s:1:%s" % (folder, number, of, fence))
+
             other = "5.%s.-.%s-0000000099" % (hashed, "z" * 12)
             # what is done, check, part of the text, whether it is an error, whether --repair mends it, or the --delete
             # that is advised
             table = [
                 ("stranger", lambda: make(ROOT + "/j'u nk"), "name", "does not belong to zkq", False, "delete"),
-                ("stranger in a segment", lambda: make(QUEUE + "/tasks/0/junk"), "name", "does not belong to zkq", False, "delete"),
-                ("live and done", lambda: make(QUEUE + "/done/0/" + token, result(token)), "place", "is live, but also in done", True, True),
+                (
+                    "stranger in a segment",
+                    lambda: make(QUEUE + "/tasks/0/junk"),
+                    "name",
+                    "does not belong to zkq",
+                    False,
+                    "delete",
+                ),
+                (
+                    "live and done",
+                    lambda: make(QUEUE + "/done/0/" + token, result(token)),
+                    "place",
+                    "is live, but also in done",
+                    True,
+                    True,
+                ),
                 ("two claims", lambda: claims(name, name), "claim", "two claims", True, False),
                 ("claim for nothing", lambda: claims(other), "claim", "a task that does not exist", True, True),
-                ("segment left open", lambda: (make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(QUEUE + "/done/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}')), "segment", "is not closed", True, True),
-                ("no tail segment", lambda: (client.set(QUEUE + "/tasks/0", b""), client.set(QUEUE + "/tasks", b'{"v":1,"tail":7}')), "tail",
-                 "the open segment is missing", True, True),
+                (
+                    "segment left open",
+                    lambda: (
+                        make(QUEUE + "/tasks/1"),
+                        make(QUEUE + "/retry/1"),
+                        make(QUEUE + "/done/1"),
+                        client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'),
+                    ),
+                    "segment",
+                    "is not closed",
+                    True,
+                    True,
+                ),
+                (
+                    "no tail segment",
+                    lambda: (client.set(QUEUE + "/tasks/0", b""), client.set(QUEUE + "/tasks", b'{"v":1,"tail":7}')),
+                    "tail",
+                    "the open segment is missing",
+                    True,
+                    True,
+                ),
                 ("tail unreadable", lambda: client.set(QUEUE + "/tasks", b"{"), "tail", "cannot be read", True, True),
                 ("closed tail", lambda: client.set(QUEUE + "/tasks/0", b""), "tail", "but is closed", True, True),
-                ("segment beyond", lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3")), "segment", "above the open segment", True, True),
+                (
+                    "segment beyond",
+                    lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3")),
+                    "segment",
+                    "above the open segment",
+                    True,
+                    True,
+                ),
                 ("no retry folder", lambda: client.delete(QUEUE + "/retry/0"), "parent", "is missing", True, True),
-                ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "parent", "is missing", True, True),
-                ("orphan condition", lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)), "orphan", "not live", False, False),
-                ("orphan request", lambda: make(QUEUE + "/requests/0." + "z" * 12, b'{"hold":true}'), "orphan", "not live", False, False),
-                ("class text changed", lambda: client.set("%s/classes/%s" % (QUEUE, hashed), b'{"v":1,"mode":"non-exclusive","crash_limit":5}'),
-                 "class", "not the hash", True, True),
-                ("class gone", lambda: client.delete("%s/classes/%s" % (QUEUE, hashed)), "class", "no such class", True, True),
-                ("retry unreadable", lambda: make(QUEUE + "/retry/0/" + token, b"[]"), "record", "cannot be read", True, True),
-                ("orphan retry", lambda: make(QUEUE + "/retry/0/" + "z" * 12, b'{"v":1,"runs":1}'), "orphan", "not live", False, True),
-                ("task unreadable", lambda: client.set(QUEUE + "/tasks/0/" + name, b"{"), "task", "cannot be run", True, False),
-                ("batch gone", lambda: make(QUEUE + "/tasks/0/5.%s.-.%sx3-0000000098" % (hashed, "b" * 12)), "task", "its batch", True,
-                 False),
-                ("wrong result", lambda: make(QUEUE + "/done/0/" + "y" * 12, result("x" * 12)), "record", "of another task", True, "delete"),
-                ("no stamp", lambda: (client.set(QUEUE + "/tasks/0", b""), make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(
-                    QUEUE + "/done/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'), client.delete(
-                        QUEUE + "/retry/0", recursive=True), client.delete(QUEUE + "/tasks/0", recursive=True)), "stamp", "has no retention stamp", True,
-                 True),
-                ("candidate that stays", lambda: make(ROOT + "/candidates/%s-n_0000000000" % ("0" * 32), b'{"v":1,"name":"x"}'), "ephemeral",
-                 "should be ephemeral", True, True),
-                ("task that will not stay", lambda: client.create("%s/tasks/0/%s" % (QUEUE, other), PLAIN.encode(), ephemeral=True),
-                 "ephemeral", "will disappear", True, True),
-                ("child of a task", lambda: make(QUEUE + "/tasks/0/%s/x" % name), "children", "is a child of a task", False, "delete"),
-                ("moved and in the inbox", lambda: (make(QUEUE + "/inbox/t-0000000000", PLAIN.encode()), client.ensure_path(
-                    QUEUE + "/moved/0"), make(QUEUE + "/moved/0/t-0000000000", b'{"v":1,"id":"%s"}' % two[0].encode())), "place",
-                 "still in the inbox", True, True),
+                (
+                    "no folder for requests",
+                    lambda: client.delete(QUEUE + "/requests"),
+                    "parent",
+                    "is missing",
+                    True,
+                    True,
+                ),
+                (
+                    "orphan condition",
+                    lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)),
+                    "orphan",
+                    "not live",
+                    False,
+                    False,
+                ),
+                (
+                    "orphan request",
+                    lambda: make(QUEUE + "/requests/0." + "z" * 12, b'{"hold":true}'),
+                    "orphan",
+                    "not live",
+                    False,
+                    False,
+                ),
+                (
+                    "class text changed",
+                    lambda: client.set(
+                        "%s/classes/%s" % (QUEUE, hashed), b'{"v":1,"mode":"non-exclusive","crash_limit":5}'
+                    ),
+                    "class",
+                    "not the hash",
+                    True,
+                    True,
+                ),
+                (
+                    "class gone",
+                    lambda: client.delete("%s/classes/%s" % (QUEUE, hashed)),
+                    "class",
+                    "no such class",
+                    True,
+                    True,
+                ),
+                (
+                    "retry unreadable",
+                    lambda: make(QUEUE + "/retry/0/" + token, b"[]"),
+                    "record",
+                    "cannot be read",
+                    True,
+                    True,
+                ),
+                (
+                    "orphan retry",
+                    lambda: make(QUEUE + "/retry/0/" + "z" * 12, b'{"v":1,"runs":1}'),
+                    "orphan",
+                    "not live",
+                    False,
+                    True,
+                ),
+                (
+                    "task unreadable",
+                    lambda: client.set(QUEUE + "/tasks/0/" + name, b"{"),
+                    "task",
+                    "cannot be run",
+                    True,
+                    False,
+                ),
+                (
+                    "batch gone",
+                    lambda: make(QUEUE + "/tasks/0/5.%s.-.%sx3-0000000098" % (hashed, "b" * 12)),
+                    "task",
+                    "its batch",
+                    True,
+                    False,
+                ),
+                (
+                    "wrong result",
+                    lambda: make(QUEUE + "/done/0/" + "y" * 12, result("x" * 12)),
+                    "record",
+                    "of another task",
+                    True,
+                    "delete",
+                ),
+                (
+                    "no stamp",
+                    lambda: (
+                        client.set(QUEUE + "/tasks/0", b""),
+                        make(QUEUE + "/tasks/1"),
+                        make(QUEUE + "/retry/1"),
+                        make(QUEUE + "/done/1"),
+                        client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'),
+                        client.delete(QUEUE + "/retry/0", recursive=True),
+                        client.delete(QUEUE + "/tasks/0", recursive=True),
+                    ),
+                    "stamp",
+                    "has no retention stamp",
+                    True,
+                    True,
+                ),
+                (
+                    "candidate that stays",
+                    lambda: make(ROOT + "/candidates/%s-n_0000000000" % ("0" * 32), b'{"v":1,"name":"x"}'),
+                    "ephemeral",
+                    "should be ephemeral",
+                    True,
+                    True,
+                ),
+                (
+                    "task that will not stay",
+                    lambda: client.create("%s/tasks/0/%s" % (QUEUE, other), PLAIN.encode(), ephemeral=True),
+                    "ephemeral",
+                    "will disappear",
+                    True,
+                    True,
+                ),
+                (
+                    "child of a task",
+                    lambda: make(QUEUE + "/tasks/0/%s/x" % name),
+                    "children",
+                    "is a child of a task",
+                    False,
+                    "delete",
+                ),
+                (
+                    "moved and in the inbox",
+                    lambda: (
+                        make(QUEUE + "/inbox/t-0000000000", PLAIN.encode()),
+                        client.ensure_path(QUEUE + "/moved/0"),
+                        make(QUEUE + "/moved/0/t-0000000000", b'{"v":1,"id":"%s"}' % two[0].encode()),
+                    ),
+                    "place",
+                    "still in the inbox",
+                    True,
+                    True,
+                ),
                 ("queue unreadable", lambda: client.set(QUEUE, b"nonsense"), "record", "cannot be read", True, False),
             ]
             export = cluster.zkq("admin", "export", "-q").stdout

@@ -12,29 +12,70 @@ class Format(unittest.TestCase):
     @staticmethod
     def message(what, cluster, found):
         root = "".join(cluster.ensemble.connect_string.partition("/")[1:]) + cluster.root  # includes the chroot
-        return ("%s %s has format %d, but this version of zkq supports only format 2; "
-                "use a version that supports format %d" % (what, root, found, found))
+        return (
+            "%s %s has format %d, but this version of zkq supports only format 2; "
+            "use a version that supports format %d" % (what, root, found, found)
+        )
 
     @staticmethod
     def commands(task, folder):
         """Every command that uses the tree."""
         keys = " --auth-file=" + folder + "/keys"
-        return [line.split() for line in (
-            "submit true", "submit --stream=" + folder + "/tasks", "run true", "status", "status " + task, "show " + task,
-            "explain " + task, "logs " + task, "wait " + task, "cancel " + task, "update --priority=9 " + task,
-            "hold " + task, "release " + task, "migrate --to=w1 " + task, "retry " + task,
-            "results " + task,
-            "cron set nightly --at=@daily true", "cron list", "cron show nightly",
-            "cron run nightly",
-            "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron export",
-            "cron apply " + folder + "/schedules",
-            "dismiss " + task,
-            "worker list", "worker drain w1", "worker resume w1",
-            "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
-            "queue set default --weight=2", "queue remove default", "limit list", "limit set db 1", "limit remove db",
-            "prune", "ping", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
-            "admin export", "admin fsck", "admin reset-store",
-            "admin fsck --repair", "admin import --file=" + folder + "/export")]
+        return [
+            line.split()
+            for line in (
+                "submit true",
+                "submit --stream=" + folder + "/tasks",
+                "run true",
+                "status",
+                "status " + task,
+                "show " + task,
+                "explain " + task,
+                "logs " + task,
+                "wait " + task,
+                "cancel " + task,
+                "update --priority=9 " + task,
+                "hold " + task,
+                "release " + task,
+                "migrate --to=w1 " + task,
+                "retry " + task,
+                "results " + task,
+                "cron set nightly --at=@daily true",
+                "cron list",
+                "cron show nightly",
+                "cron run nightly",
+                "cron pause nightly",
+                "cron resume nightly",
+                "cron remove nightly",
+                "cron export",
+                "cron apply " + folder + "/schedules",
+                "dismiss " + task,
+                "worker list",
+                "worker drain w1",
+                "worker resume w1",
+                "queue list",
+                "queue show default",
+                "queue create other",
+                "queue pause default",
+                "queue resume default",
+                "queue set default --weight=2",
+                "queue remove default",
+                "limit list",
+                "limit set db 1",
+                "limit remove db",
+                "prune",
+                "ping",
+                "doctor",
+                "admin init" + keys,
+                "admin secure" + keys,
+                "admin key" + keys,
+                "admin export",
+                "admin fsck",
+                "admin reset-store",
+                "admin fsck --repair",
+                "admin import --file=" + folder + "/export",
+            )
+        ]
 
     def snapshot(self, cluster, path):
         """Data and metadata of every znode at and below path."""
@@ -73,7 +114,7 @@ class Format(unittest.TestCase):
         with stories.Cluster() as cluster:
             dispatcher = cluster.dispatcher("d0")
             cluster.ready(0)
-            task, = cluster.submit("true")
+            (task,) = cluster.submit("true")
             for arguments in ("limit set db 2", "cron set nightly --at=@yearly true"):
                 self.assertEqual(cluster.zkq(*arguments.split()).returncode, 0, arguments)
             dispatcher.expected = True

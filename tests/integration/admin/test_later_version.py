@@ -42,9 +42,17 @@ class LaterVersion(unittest.TestCase):
             client.write("go", "")
             client.zkq("wait", running, code=1)
 
-            for command in ["status"], ["explain", waiting], ["admin", "fsck", "--repair"], ["queue", "set", "default", "-j1"]:
+            for command in (
+                ["status"],
+                ["explain", waiting],
+                ["admin", "fsck", "--repair"],
+                ["queue", "set", "default", "-j1"],
+            ):
                 done = cluster.zkq(*command)
-                self.assertRegex(" ".join((done.stdout + done.stderr).split()), "newer version of zkq.*zkq queue set default --replace")
+                self.assertRegex(
+                    " ".join((done.stdout + done.stderr).split()),
+                    "newer version of zkq.*zkq queue set default --replace",
+                )
             self.assertEqual((cluster.record(QUEUE), cluster.state(waiting)), (stored, "waiting"))
 
             client.zkq("queue", "set", "default", "--replace", "--on-fail=touch " + client.path("reported"))
@@ -106,7 +114,9 @@ class LaterVersion(unittest.TestCase):
             self.assertIn("--unsigned", cluster.zkq("retry", task_id).stderr)
             replace_result(task=clitree.signed(task_id, later, cluster.client.get(QUEUE + "/signing-key")[0]))
             retried = cluster.result(client.zkq("retry", task_id).stdout.strip())
-            self.assertEqual((retried["exit"], retried["task"]["later"], retried["task"]["policy"]), (1, LATER, "cheapest"))
+            self.assertEqual(
+                (retried["exit"], retried["task"]["later"], retried["task"]["policy"]), (1, LATER, "cheapest")
+            )
 
             replace_result(v=2)
             report = cluster.zkq("admin", "fsck").stdout
@@ -114,8 +124,12 @@ class LaterVersion(unittest.TestCase):
             self.assertNotIn("delete", report)
 
             for member in "later", "policy":
-                entry = cluster.client.create(QUEUE + "/inbox/t-", json.dumps({"argv": ["true"], member: "x"}).encode(), sequence=True)
-                moved = cluster.wait(lambda entry=entry: cluster.record(entry.replace("/inbox/", "/moved/0/")), 20, "it is moved")
+                entry = cluster.client.create(
+                    QUEUE + "/inbox/t-", json.dumps({"argv": ["true"], member: "x"}).encode(), sequence=True
+                )
+                moved = cluster.wait(
+                    lambda entry=entry: cluster.record(entry.replace("/inbox/", "/moved/0/")), 20, "it is moved"
+                )
                 self.assertIn("invalid: " + member, cluster.result(moved["id"])["reason"])
 
     def test_feature(self):
@@ -124,7 +138,9 @@ class LaterVersion(unittest.TestCase):
             text = b'{"v":1,"features":"enclave"}'
             class_hash = clitree.class_hash(text)
             cluster.client.create(QUEUE + "/classes/" + class_hash, text)
-            cluster.client.create(QUEUE + "/tasks/0/5.%s.-.aaaaaaaaaaaa-" % class_hash, b'{"argv":["true"]}', sequence=True)
+            cluster.client.create(
+                QUEUE + "/tasks/0/5.%s.-.aaaaaaaaaaaa-" % class_hash, b'{"argv":["true"]}', sequence=True
+            )
             explanation = client.zkq("explain", "default.0.aaaaaaaaaaaa").stdout
             self.assertIn("feature enclave", explanation)
             self.assertNotIn("container", explanation)
@@ -134,5 +150,10 @@ class LaterVersion(unittest.TestCase):
             start(cluster)
             own = cluster.record(ROOT + "/candidates/" + cluster.children(ROOT + "/candidates")[0])
             self.assertIn(own["version"], cluster.zkq("--version").stdout)
-            cluster.client.create(ROOT + "/candidates/%032d-n_" % 0, b'{"v":1,"name":"d2","version":"1.99.0"}', ephemeral=True, sequence=True)
+            cluster.client.create(
+                ROOT + "/candidates/%032d-n_" % 0,
+                b'{"v":1,"name":"d2","version":"1.99.0"}',
+                ephemeral=True,
+                sequence=True,
+            )
             self.assertIn("DispatcherVersionDiffers", cluster.zkq("doctor", "--json").stdout)

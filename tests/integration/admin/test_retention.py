@@ -56,7 +56,9 @@ class Jobs(unittest.TestCase):
         with Cluster() as cluster:
             client = start(cluster)
             size = find_largest_size(client, "submit", "--array=1-1000", "true")
-            self.assertEqual(find_largest_size(client, "cron", "set", "big", "--at=@yearly", "--array=1-1000", "true"), size)
+            self.assertEqual(
+                find_largest_size(client, "cron", "set", "big", "--at=@yearly", "--array=1-1000", "true"), size
+            )
             needed = re.search(r"--tree-memory=\d+M", client.zkq("submit", "--array=1-1000", "true", code=65).stderr)[0]
             client.zkq("cron", "set", "daily", "--at=@daily", "--array=1-100", "true")
             days = "--date=%s..%s" % tuple(datetime.date.today() - datetime.timedelta(back) for back in (12, 2))
@@ -64,15 +66,21 @@ class Jobs(unittest.TestCase):
 
             job = client.submit("--hold", "--array=1-%d" % size, "true")
             cluster.wait(lambda: cluster.record(ROOT + "/queues").get("tasks", 0) > MIB / 2, 20, "the job is counted")
-            self.assertIn("no room for a job of 100 tasks", client.zkq("submit", "--array=1-100", "true", code=75).stderr)
+            self.assertIn(
+                "no room for a job of 100 tasks", client.zkq("submit", "--array=1-100", "true", code=75).stderr
+            )
             client.zkq("run", "true")
             client.zkq("cancel", job)
             cluster.result(job, 60)
-            self.assertRegex(cluster.zkq("doctor", "-v").stdout, r"--tree-memory=1M in use; the history holds about \d+ results")
+            self.assertRegex(
+                cluster.zkq("doctor", "-v").stdout, r"--tree-memory=1M in use; the history holds about \d+ results"
+            )
 
             cluster.daemons[0].terminate()
             cluster.dispatcher("d2", extra=[needed])
-            cluster.wait(lambda: cluster.record(ROOT + "/queues")["tree_memory"] > MIB, 60, "the new budget is published")
+            cluster.wait(
+                lambda: cluster.record(ROOT + "/queues")["tree_memory"] > MIB, 60, "the new budget is published"
+            )
             client.submit("--hold", "--array=1-1000", "true")
 
     def test_retry_keeps_all_earlier_tries(self):
@@ -130,7 +138,10 @@ class Jobs(unittest.TestCase):
     def test_last_resort_is_a_problem(self):
         with Cluster() as cluster:
             client = start(cluster)
-            stages = [{"array": "1-260", "shell": "printf %04000d 0 >$ZKQ_RESULT_FILE"}, {"argv": ["true"], "start_in": 3600}]
+            stages = [
+                {"array": "1-260", "shell": "printf %04000d 0 >$ZKQ_RESULT_FILE"},
+                {"argv": ["true"], "start_in": 3600},
+            ]
             client.zkq("submit", "--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
             cluster.wait(lambda: b"lost_results" in cluster.client.get(ROOT + "/queues")[0], 120, "results are removed")
             self.assertIn("ResultsRemoved", list_problems(cluster))
@@ -162,7 +173,9 @@ class Refusals(unittest.TestCase):
             client = start(cluster)
             first = client.submit("--idempotency-key=first", "true")
             lines = "".join('{"noop":true,"idempotency_key":"%d"}\n' % number for number in range(20000))
-            self.assertIn("no room for more idempotency keys", client.zkq("submit", "--stream=-", text=lines, code=75).stderr)
+            self.assertIn(
+                "no room for more idempotency keys", client.zkq("submit", "--stream=-", text=lines, code=75).stderr
+            )
             client.zkq("submit", "--idempotency-key=new", "--array=1-2", "true", code=75)
             self.assertIn("QueueFull", list_problems(cluster))
             self.assertEqual(client.submit("--idempotency-key=first", "true"), first)
@@ -191,11 +204,15 @@ class Refusals(unittest.TestCase):
             client = start(cluster)
             client.zkq("queue", "create", "flood")
             client.submit("--hold", "--array=1-150", "true")
-            cluster.wait(lambda: cluster.zkq("submit", "-Q", "flood", "echo", "x" * 50000).returncode == 75, 60, "a refusal")
+            cluster.wait(
+                lambda: cluster.zkq("submit", "-Q", "flood", "echo", "x" * 50000).returncode == 75, 60, "a refusal"
+            )
             cluster.wait(lambda: cluster.record(QUEUE + "/tasks").get("full"), 60, "both queues are full")
             for options in [], ["--array=1-2"]:
-                self.assertRegex(client.zkq("submit", *options, "true", code=75).stderr,
-                                 "queue default is full: .* tasks of queue flood take")
+                self.assertRegex(
+                    client.zkq("submit", *options, "true", code=75).stderr,
+                    "queue default is full: .* tasks of queue flood take",
+                )
 
     def test_too_many_schedules(self):
         with Cluster() as cluster:

@@ -44,7 +44,7 @@ class Place:
         """Whether the inbox no longer holds name."""
         try:
             return not self.client.exists("%s/inbox/%s" % (QUEUE, name))
-        except NoAuthError:     # it is there; ZooKeeper 3.9 tells no more to who may not read it
+        except NoAuthError:  # it is there; ZooKeeper 3.9 tells no more to who may not read it
             return False
 
     def moved(self, name):
@@ -56,16 +56,21 @@ class Place:
 
     def ends(self, name, /, **fields):
         """A check: the inbox task has ended with these fields."""
+
         def check():
             record = self.moved(name)
             if record:
                 compare(record, fields)
             return record
+
         return check
 
     def leader_says(self, words):
-        return any(words in daemon.log() for daemon in self.cluster.daemons if "dispatcher" in daemon.process.args[0] or
-                   daemon.name.startswith("d"))
+        return any(
+            words in daemon.log()
+            for daemon in self.cluster.daemons
+            if "dispatcher" in daemon.process.args[0] or daemon.name.startswith("d")
+        )
 
     def neighbour(self):
         self.neighbours += self.cluster.submit("true")
@@ -111,6 +116,7 @@ class BadInput(unittest.TestCase):
 
     def settle(self, place, waiting, seconds):
         """waiting: (row, check); every check must become true in time."""
+
         def step():
             for one in list(waiting):
                 row, check = one
@@ -121,6 +127,7 @@ class BadInput(unittest.TestCase):
                     place.fail(row, error)
                     waiting.remove(one)
             return not waiting
+
         try:
             place.cluster.wait(step, seconds, "rows to settle")
         except TimeoutError:
@@ -136,7 +143,10 @@ class BadInput(unittest.TestCase):
                 place.neighbour()
             name = place.inbox(row.text if row.text is not None else b"")
             if row.inbox_why:
-                expected = {"state": "failed", "reason": lambda text, why=row.inbox_why: text.startswith("invalid: ") and why in text}
+                expected = {
+                    "state": "failed",
+                    "reason": lambda text, why=row.inbox_why: text.startswith("invalid: ") and why in text,
+                }
             else:
                 expected = row.ends
             waiting.append((row, place.ends(name, **expected)))
@@ -147,16 +157,20 @@ class BadInput(unittest.TestCase):
         ids = place.cluster.submit_many([row.task for row in chosen])
         waiting = []
         for row, one in zip(chosen, ids):
+
             def check(row=row, one=one):
                 record = place.cluster.record(place.cluster.result_path(one))
                 if record:
                     compare(record, row.ends)
                 return record
+
             waiting.append((row, check))
         self.settle(place, waiting, 60)
 
     def commands(self, place):
-        environment = dict(rows.programs(stories.OPTIONS.build), ZKQ_ZK=place.cluster.environment["ZKQ_ZK"], ZKQ_ROOT=stories.ROOT)
+        environment = dict(
+            rows.programs(stories.OPTIONS.build), ZKQ_ZK=place.cluster.environment["ZKQ_ZK"], ZKQ_ROOT=stories.ROOT
+        )
         for row in wanted(rows.Command):
             if row.real:
                 for why in rows.execute(environment, **row.how):
@@ -169,7 +183,7 @@ class BadInput(unittest.TestCase):
                 continue
             try:
                 check = row.do(place)
-            except Exception as error:      # pylint: disable=broad-except
+            except Exception as error:  # pylint: disable=broad-except
                 place.fail(row, "%s: %s" % (type(error).__name__, error))
                 continue
             if check:
@@ -185,7 +199,7 @@ class BadInput(unittest.TestCase):
                 continue
             try:
                 row.do(place)
-            except Exception as error:      # pylint: disable=broad-except
+            except Exception as error:  # pylint: disable=broad-except
                 place.fail(row, "%s: %s" % (type(error).__name__, error))
 
     def neighbours(self, place):

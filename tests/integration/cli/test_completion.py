@@ -17,7 +17,7 @@ class Completion(unittest.TestCase):
         self.cluster.worker("w1")
         self.cluster.ready(1)
         self.environment = dict(self.cluster.environment, ZKQ_COMPLETE_TIMEOUT="2m")
-        self.zkq("queue", "create", "render")   # no worker serves it
+        self.zkq("queue", "create", "render")  # no worker serves it
 
     def zkq(self, *arguments):
         done = self.cluster.zkq(*arguments)
@@ -30,24 +30,40 @@ class Completion(unittest.TestCase):
     @stories.short
     def test_names(self):
         self.start()
-        done, = self.cluster.submit("--wait", "-n", "backup", "true")
-        held, = self.cluster.submit("--hold", "-n", "a[1]", "true")
-        waiting, = self.cluster.submit("-Q", "render", "-n", "frame", "true")
+        (done,) = self.cluster.submit("--wait", "-n", "backup", "true")
+        (held,) = self.cluster.submit("--hold", "-n", "a[1]", "true")
+        (waiting,) = self.cluster.submit("-Q", "render", "-n", "frame", "true")
         self.zkq("cron", "set", "nightly", "--at=@yearly", "true")
         self.zkq("cron", "set", "weekly", "-Q", "render", "--at=@yearly", "true")
         self.zkq("limit", "set", "db", "1")
         queues, schedules, token = {"default", "render"}, {"nightly", "weekly"}, waiting.split(".")[2]
         for line, wanted in {
-                "zkq queue pause ": queues, "zkq submit -Q r": {"render"}, "zkq-worker --queues=default,r": {"render"},
-                "zkq worker drain w1 ": {"w1"}, "zkq migrate --to=": {"w1"}, "zkq run --not-on ": {"w1"},
-                "zkq cron set ": schedules, "zkq cron show -Q render ": {"weekly"}, "zkq cron run n": {"nightly"},
-                "zkq limit remove ": {"db"}, "zkq submit --limit ": {"db:"}, "zkq submit --mutex=": {"db"},
-                "zkq logs ": {"last", "backup", "a[1]", "frame"}, "zkq show -Q render ": {"last", "frame"},
-                "zkq logs d": {done, held}, "zkq cancel d": {held}, "zkq logs b": {"backup"},
-                "zkq cancel ": {"last", "a[1]", "frame"}, "zkq release ": {"last", "a[1]"}, "zkq retry ": {"last"},
-                "zkq submit -Q render --after last,def": {done, held}, "zkq show " + token[:6]: {token},
-                "zkq status --name ": {"backup", "a\\[1]", "frame"}, "zkq logs --name=b": {"backup"},
-                "zkq cancel --name=b": set()}.items():
+            "zkq queue pause ": queues,
+            "zkq submit -Q r": {"render"},
+            "zkq-worker --queues=default,r": {"render"},
+            "zkq worker drain w1 ": {"w1"},
+            "zkq migrate --to=": {"w1"},
+            "zkq run --not-on ": {"w1"},
+            "zkq cron set ": schedules,
+            "zkq cron show -Q render ": {"weekly"},
+            "zkq cron run n": {"nightly"},
+            "zkq limit remove ": {"db"},
+            "zkq submit --limit ": {"db:"},
+            "zkq submit --mutex=": {"db"},
+            "zkq logs ": {"last", "backup", "a[1]", "frame"},
+            "zkq show -Q render ": {"last", "frame"},
+            "zkq logs d": {done, held},
+            "zkq cancel d": {held},
+            "zkq logs b": {"backup"},
+            "zkq cancel ": {"last", "a[1]", "frame"},
+            "zkq release ": {"last", "a[1]"},
+            "zkq retry ": {"last"},
+            "zkq submit -Q render --after last,def": {done, held},
+            "zkq show " + token[:6]: {token},
+            "zkq status --name ": {"backup", "a\\[1]", "frame"},
+            "zkq logs --name=b": {"backup"},
+            "zkq cancel --name=b": set(),
+        }.items():
             self.assertEqual(self.offered(line), wanted, line)
         self.assertIn(held, self.zkq("status", "--name", "a\\[1]"))
 
@@ -66,8 +82,12 @@ class Completion(unittest.TestCase):
         self.assertEqual(self.offered("zkq queue show r --config=" + config, following=1, ZKQ_ZK=""), {"render"})
         self.assertEqual(self.offered("zkq queue show --root=/other "), set())
 
-        self.cluster.submit_many([{"argv": ["true"], "name": "n%02d%s" % pair} for pair in enumerate(shells.AWKWARD)] +
-                                 [{"argv": ["true"], "name": "n\u202e"}], "-Q", "render")
+        self.cluster.submit_many(
+            [{"argv": ["true"], "name": "n%02d%s" % pair} for pair in enumerate(shells.AWKWARD)]
+            + [{"argv": ["true"], "name": "n\u202e"}],
+            "-Q",
+            "render",
+        )
         self.assertEqual(len(self.offered("zkq status --name n")), len(shells.AWKWARD))
         with shells.Shell("bash", self.environment, self.cluster.folder) as shell:
             self.assertEqual(shell.complete("zkq cron show --zk=%s ni\t" % hosts)[-1], "nightly")
@@ -80,8 +100,9 @@ class Completion(unittest.TestCase):
         self.start()
         for queue, count in ("first", 250), ("middle", 2), ("third", 250):
             self.zkq("queue", "create", queue)
-            self.cluster.submit_many([{"noop": True, "name": "%s-%d" % (queue, number)} for number in range(count)],
-                                     "-Q", queue)
+            self.cluster.submit_many(
+                [{"noop": True, "name": "%s-%d" % (queue, number)} for number in range(count)], "-Q", queue
+            )
         newest = {"%s-%d" % (queue, number) for queue in ("first", "third") for number in range(151, 250)}
         self.assertEqual(self.offered("zkq logs --name "), newest | {"middle-0", "middle-1"})
 
@@ -99,7 +120,7 @@ class Completion(unittest.TestCase):
         self.assertIn("ren", self.offered("zkq logs ren"), "the shell must not extend the prefix of an incomplete list")
         self.assertEqual(self.offered("zkq logs --name nee"), {"needle"})
         for task in ended[0], ended[-1], waiting[0], waiting[-1]:
-            prefix = task[:task.rindex(".") + 2]
+            prefix = task[: task.rindex(".") + 2]
             wanted = {other for other in ended + waiting if other.startswith(prefix)}
             found = self.offered("zkq logs " + prefix) - {prefix}
             self.assertLessEqual(found, wanted)

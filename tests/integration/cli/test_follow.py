@@ -24,8 +24,10 @@ class Following(unittest.TestCase):
         cluster.worker("w1", 4)
         cluster.ready(1)
         client = Client(cluster, "user")
-        stages = ["s%d: {shell: 'echo %d; : {}', array: '1,3', %s: s%d}" % (i, i, "after-any" if i % 2 else "after", i - 1)
-                  for i in range(5, 0, -1)]
+        stages = [
+            "s%d: {shell: 'echo %d; : {}', array: '1,3', %s: s%d}" % (i, i, "after-any" if i % 2 else "after", i - 1)
+            for i in range(5, 0, -1)
+        ]
         client.write("p.yaml", "stages: {%s, s0: {shell: echo 0}}" % ", ".join(stages))
         for _ in range(2):  # the second command finds all results at once
             self.assertEqual(client.zkq("run", "--idempotency-key=once", "p.yaml").stdout.split(), list("01122334455"))
@@ -39,8 +41,10 @@ class Following(unittest.TestCase):
             broken = cluster.folder + "/broken"
             guard = GUARD % broken
             Client(cluster, "files").write("p.yaml", PIPELINE % guard)
-            kinds = {"task": ["--return=1.txt", "--shell=%s echo out; echo b > 1.txt" % guard],
-                     "pipeline": ["--file=%s/files/p.yaml" % cluster.folder]}
+            kinds = {
+                "task": ["--return=1.txt", "--shell=%s echo out; echo b > 1.txt" % guard],
+                "pipeline": ["--file=%s/files/p.yaml" % cluster.folder],
+            }
 
             def observe(kind, *words):
                 client = Client(cluster, "%s-%s" % (kind, words[0]))
@@ -54,8 +58,11 @@ class Following(unittest.TestCase):
                 cluster.zkq("cron", "set", kind, "--at=@yearly", *options)
                 wanted = observe(kind, "run", *options)
                 self.assertTrue(wanted[0] and wanted[1]["1.txt"].endswith("b\n"), wanted)
-                for words in ["submit", "-f", *options], ["retry", "-f", "--trust-file", failed], \
-                        ["cron", "run", "-f", "--trust-file", kind]:
+                for words in (
+                    ["submit", "-f", *options],
+                    ["retry", "-f", "--trust-file", failed],
+                    ["cron", "run", "-f", "--trust-file", kind],
+                ):
                     self.assertEqual(observe(kind, *words), wanted, words)
             self.check_several_retries(cluster, broken)
             self.check_earlier_members(cluster, broken)
@@ -84,7 +91,7 @@ class Following(unittest.TestCase):
             failed = [self.submit_failing(client, broken, *options) for options in group]
             self.assertIn("was also changed by", client.zkq("retry", "-f", *failed, code=125).stderr)
         # A task may return a new version of a file that it has received.
-        gate, = cluster.submit("--hold", "true")
+        (gate,) = cluster.submit("--hold", "true")
         first = cluster.zkq("submit", "--after=" + gate, *task).stdout.strip()
         second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()
         cluster.zkq("cancel", first)
@@ -112,8 +119,10 @@ class Following(unittest.TestCase):
     def check_several_retries(self, cluster, broken):
         shell = "--shell=" + GUARD % broken + "echo x"
         open(broken, "w", encoding="ascii").close()
-        failed = [cluster.zkq("submit", "--wait", *options, shell).stdout.strip()
-                  for options in ([], ["--all-workers"], [], ["--array=1-2"])]
+        failed = [
+            cluster.zkq("submit", "--wait", *options, shell).stdout.strip()
+            for options in ([], ["--all-workers"], [], ["--array=1-2"])
+        ]
         os.remove(broken)
         done = cluster.zkq("retry", "-f", *failed)
         self.assertEqual((done.returncode, sorted(done.stdout.splitlines())), (0, ["w1\tx"] + ["x"] * 4), done.stderr)
@@ -125,8 +134,14 @@ class Following(unittest.TestCase):
         commands = ["submit", shell], ["retry"], ["cron", "run", "endless"]
         for words, number in itertools.product(commands, (signal.SIGINT, signal.SIGPIPE)):
             command = cluster.program("zkq") + words + ["-f"] + [task] * (words == ["retry"])
-            with subprocess.Popen(command, env=cluster.environment, text=True, stdin=subprocess.DEVNULL,
-                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            with subprocess.Popen(
+                command,
+                env=cluster.environment,
+                text=True,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+            ) as process:
                 self.assertEqual(process.stdout.readline(), "started\n")
                 if number == signal.SIGPIPE:
                     process.stdout.close()

@@ -19,8 +19,10 @@ def stored_function(cluster):
 
     The worker records the order and the times of output when it reads it, which can be late on a loaded machine.
     """
-    return ('stored() { until [ "$(cat "%s/state-w1/logs/$ZKQ_ID/1.$1" 2>/dev/null | wc -c)" -ge "$2" ]; '
-            'do sleep 0.02; done; }; ' % cluster.folder)
+    return (
+        'stored() { until [ "$(cat "%s/state-w1/logs/$ZKQ_ID/1.$1" 2>/dev/null | wc -c)" -ge "$2" ]; '
+        "do sleep 0.02; done; }; " % cluster.folder
+    )
 
 
 def wait_output(cluster, task, text):
@@ -35,8 +37,14 @@ class Follower:
         self.cluster = cluster
         self.path = "%s/follower-%d" % (cluster.folder, time.monotonic_ns())
         with open(self.path + ".out", "wb") as out, open(self.path + ".err", "wb") as err:
-            self.process = subprocess.Popen(cluster.program("zkq") + list(arguments), stdin=subprocess.DEVNULL, stdout=out,
-                                            stderr=err, env=cluster.environment, cwd=cluster.folder)
+            self.process = subprocess.Popen(
+                cluster.program("zkq") + list(arguments),
+                stdin=subprocess.DEVNULL,
+                stdout=out,
+                stderr=err,
+                env=cluster.environment,
+                cwd=cluster.folder,
+            )
 
     def text(self, stream="out"):
         with open("%s.%s" % (self.path, stream), encoding="utf-8") as file:
@@ -58,9 +66,11 @@ class Logs(unittest.TestCase):
     def test_streams_keep_their_order(self):
         """Every reader gets stdout and stderr in the order written. Text remains valid text wherever it is split."""
         text = "é漢😀\n" * 30000
-        script = ('echo 1; stored stdout 2; sleep 0.1; echo 2 >&2; stored stderr 2; sleep 0.1; '
-                  'printf 3; stored stdout 3; sleep 0.1; printf 4 >&2; stored stderr 3; sleep 0.1; echo; '
-                  "python3 -c 'print(\"é漢😀\\n\" * 30000, end=\"\")'")
+        script = (
+            "echo 1; stored stdout 2; sleep 0.1; echo 2 >&2; stored stderr 2; sleep 0.1; "
+            "printf 3; stored stdout 3; sleep 0.1; printf 4 >&2; stored stderr 3; sleep 0.1; echo; "
+            'python3 -c \'print("é漢😀\\n" * 30000, end="")\''
+        )
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -68,9 +78,17 @@ class Logs(unittest.TestCase):
             script = stored_function(cluster) + script
 
             def both(*arguments):
-                done = subprocess.run(cluster.program("zkq") + list(arguments), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                      stdin=subprocess.DEVNULL, env=cluster.environment, timeout=60, check=True)
+                done = subprocess.run(
+                    cluster.program("zkq") + list(arguments),
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.STDOUT,
+                    stdin=subprocess.DEVNULL,
+                    env=cluster.environment,
+                    timeout=60,
+                    check=True,
+                )
                 return done.stdout.decode()
+
             live = both("run", "--", "sh", "-c", script)
             self.assertEqual(live.partition("\n")[2], "1\n2\n34\n" + text)
             task = cluster.submit("--", "sh", "-c", script)[0]
@@ -78,8 +96,10 @@ class Logs(unittest.TestCase):
             self.assertEqual(both("logs", task), "1\n2\n34\n" + text)
             self.assertEqual(both("logs", "--only-stderr", task), "2\n4")
             rows = [json.loads(line) for line in both("logs", "--json", task).splitlines()]
-            self.assertEqual([(row["stream"], row["data"]) for row in rows[:4]],
-                             [("stdout", "1\n"), ("stderr", "2\n"), ("stdout", "3"), ("stderr", "4")])
+            self.assertEqual(
+                [(row["stream"], row["data"]) for row in rows[:4]],
+                [("stdout", "1\n"), ("stderr", "2\n"), ("stdout", "3"), ("stderr", "4")],
+            )
             self.assertEqual("".join(row["data"] for row in rows[4:]), "\n" + text)
             self.assertRegex(json.loads(both("show", "--json", task))["items"][0]["tail"], r"^.{,3}\n(é漢😀\n)+$")
 
@@ -124,8 +144,10 @@ class Logs(unittest.TestCase):
             cluster.ready()
             begin = time.time()
             # Each sleep begins after the worker has recorded a time, so load can only increase the differences.
-            script = ("echo one; stored stdout 4; sleep 0.3; printf tw; stored stdout 6; sleep 0.3; "
-                      "echo o; stored stdout 8; echo err >&2")
+            script = (
+                "echo one; stored stdout 4; sleep 0.3; printf tw; stored stdout 6; sleep 0.3; "
+                "echo o; stored stdout 8; echo err >&2"
+            )
             task = cluster.submit("-w", "--", "sh", "-c", stored_function(cluster) + script)[0]
             shown = {}
             for stream in ("--only-stdout", "--only-stderr"):
@@ -144,7 +166,7 @@ class Logs(unittest.TestCase):
             # An attempt that is followed, which ends as any; one that has not been.
             gate = cluster.folder + "/gate"
             script = 'echo one; echo two; until [ -e "$0" ]; do sleep 0.05; done; echo three'
-            gated, = cluster.submit("--", "sh", "-c", script, gate)
+            (gated,) = cluster.submit("--", "sh", "-c", script, gate)
             wait_output(cluster, gated, "one\ntwo\n")
             running = Follower(cluster, "logs", "-f", "--attempt=1", "--lines=1", "--timestamps", gated)
             running.wait_text("two\n")

@@ -54,7 +54,9 @@ class Terminal(unittest.TestCase):
 
     def on_terminal(self, *arguments, typed="", columns=80):
         environment = dict(self.cluster.environment, COLUMNS=str(columns), NO_COLOR="1")
-        return cases.on_terminal(self.cluster.program("zkq") + list(arguments), environment, b"", typed.encode()).stdout.decode()
+        return cases.on_terminal(
+            self.cluster.program("zkq") + list(arguments), environment, b"", typed.encode()
+        ).stdout.decode()
 
     @stories.sanitized
     def test_name_is_the_latest_task(self):
@@ -74,7 +76,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual(self.zkq("logs", "nightly").stdout, "run\n")
 
     @stories.sanitized
-    @stories.direct     # zkq web does not let a task name another submitter
+    @stories.direct  # zkq web does not let a task name another submitter
     def test_ambiguous_name(self):
         self.submit("-w", "-n", "twin", "true")
         first, second = (self.submit("--hold", "-Q", queue, "-n", "twin", "true") for queue in ("sales", "render"))
@@ -134,10 +136,20 @@ class Terminal(unittest.TestCase):
     def test_last(self):
         self.client.write("script", LAST)
         for shell in "sh", "bash":
-            done = subprocess.run([shell, self.client.path("script")], env=self.cluster.environment, text=True,
-                                  capture_output=True, timeout=300, check=True,
-                                  preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-            self.assertEqual(done.stdout.split(), "none substitution pipeline helper none helper helper helper helper cron".split(), done.stderr)
+            done = subprocess.run(
+                [shell, self.client.path("script")],
+                env=self.cluster.environment,
+                text=True,
+                capture_output=True,
+                timeout=300,
+                check=True,
+                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+            )
+            self.assertEqual(
+                done.stdout.split(),
+                "none substitution pipeline helper none helper helper helper helper cron".split(),
+                done.stderr,
+            )
 
     def test_default_queue(self):
         def queue_of(*options, **variables):
@@ -155,7 +167,9 @@ class Terminal(unittest.TestCase):
         self.assertEqual(queue_of(ZKQ_AUTH=keys("sales", "render.read")), "sales")
         self.assertEqual(queue_of(ZKQ_AUTH=keys("sales", "render")), "default")
         self.zkq("cron", "set", "report", "--at=@yearly", "true", env={"ZKQ_QUEUE": "render"})
-        self.assertIn("zkq cron remove -Q render report", self.zkq("cron", "set", "report", "--at=@yearly", "true").stderr)
+        self.assertIn(
+            "zkq cron remove -Q render report", self.zkq("cron", "set", "report", "--at=@yearly", "true").stderr
+        )
 
     @stories.sanitized
     def test_80_columns(self):
@@ -167,10 +181,20 @@ class Terminal(unittest.TestCase):
         self.assertEqual(self.column("name", table[0]), table[1])
         self.assertEqual(table[1], name)
         self.assertIn(ERROR, " ".join(table))
-        for command in (["status"], ["status", "--failed"], ["show", name], ["explain", stuck], ["doctor", "-v"],
-                        ["cron", "list"], ["cron", "show", name], ["queue", "show", "default"], ["worker", "list"],
-                        ["status", "-o", "id,error,name,cpu", name],
-                        ["submit", "--time=1", "true"], ["logs", "a-name-that-no-task-has"]):
+        for command in (
+            ["status"],
+            ["status", "--failed"],
+            ["show", name],
+            ["explain", stuck],
+            ["doctor", "-v"],
+            ["cron", "list"],
+            ["cron", "show", name],
+            ["queue", "show", "default"],
+            ["worker", "list"],
+            ["status", "-o", "id,error,name,cpu", name],
+            ["submit", "--time=1", "true"],
+            ["logs", "a-name-that-no-task-has"],
+        ):
             for line in self.on_terminal(*command).partition("End of output")[0].splitlines():
                 self.assertLessEqual(len(line), 80, line)
 

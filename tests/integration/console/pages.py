@@ -54,7 +54,13 @@ def window_widths():
 
 def large_views(large):
     """Returns the address of each view, and texts that it shows once its data has arrived."""
-    return {"/": ["92,800 waiting"], "/workers": ["1,000 workers accept"], "/jobs": ["task-", "100 of"],
-            "/job/" + large.ids["job"]: ["of 10,000 members done"], "/task/" + large.ids["running"]: ["Running"],
-            "/task/" + large.ids["waiting"]: ["workers with the same reasons"],
-            "/schedules": ["schedule-00"], "/failures": ["cannot open"]}
+    return {
+        "/": ["92,800 waiting"],
+        "/workers": ["1,000 workers accept"],
+        "/jobs": ["task-", "100 of"],
+        "/job/" + large.ids["job"]: ["of 10,000 members done"],
+        "/task/" + large.ids["running"]: ["Running"],
+        "/task/" + large.ids["waiting"]: ["workers with the same reasons"],
+        "/schedules": ["schedule-00"],
+        "/failures": ["cannot open"],
+    }

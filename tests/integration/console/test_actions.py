@@ -33,7 +33,7 @@ def status(cluster, task):
 
 
 def submit_and_wait(cluster, *arguments):
-    task, = cluster.submit(*arguments)
+    (task,) = cluster.submit(*arguments)
     cluster.result(task, 120)
     return task
 
@@ -48,8 +48,11 @@ def press(page, verb, *preview, within="main"):
 
 def choose(page, name, value, *preview):
     page.wait(lambda: page.texts(".confirm [data-choice=%s]" % name), "the dialog offers " + name)
-    page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('change'))",
-             ".confirm [data-choice=%s]" % name, value)
+    page.run(
+        "const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('change'))",
+        ".confirm [data-choice=%s]" % name,
+        value,
+    )
     page.wait_for_text(*preview, selector=".confirm .preview")
 
 
@@ -64,8 +67,11 @@ def confirm(page, **fields):
 def enter_days(page, *preview, **fields):
     page.wait(lambda: page.texts(".confirm [data-day]"), "the dialog offers days")
     for name, value in fields.items():
-        page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('input'))",
-                 ".confirm [data-day=%s]" % name, value)
+        page.run(
+            "const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('input'))",
+            ".confirm [data-day=%s]" % name,
+            value,
+        )
     page.wait_for_text(*preview, selector=".confirm")
 
 
@@ -101,19 +107,23 @@ class Actions(unittest.TestCase):
         late = submit_and_wait(cluster, *FAIL)
         page.click(".confirm [value=default]")
         confirm(page)
-        retry, = take_outcome(page, "submitted.")
-        self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs, late)], [retry, None, None])
+        (retry,) = take_outcome(page, "submitted.")
+        self.assertEqual(
+            [status(cluster, task).get("retried_as") for task in (ours, theirs, late)], [retry, None, None]
+        )
 
         cluster.result(retry)
         press(page, "Dismiss", "queue sales")
         page.click(".confirm [value=default]")
         confirm(page)
         take_outcome(page, "Dismiss 2 tasks: done.")
-        self.assertEqual([item["id"] for item in items(cluster, "retry", "--failed", "--dry-run")
-                          if not item.get("existed")], [theirs])
+        self.assertEqual(
+            [item["id"] for item in items(cluster, "retry", "--failed", "--dry-run") if not item.get("existed")],
+            [theirs],
+        )
 
     def check_cancel(self, cluster, page):
-        task, = cluster.submit("--name=import", "-e", "REGION=north", "sleep", "1000")
+        (task,) = cluster.submit("--name=import", "-e", "REGION=north", "sleep", "1000")
         page.visit("/task/" + task, "Running", "REGION=north")
         press(page, "Cancel", "running on w1")
         page.press(Keys.ESCAPE)
@@ -148,8 +158,16 @@ class Actions(unittest.TestCase):
 
     def check_job(self, cluster, page):
         fixed = pathlib.Path(cluster.folder, "fixed")
-        job, = cluster.submit("--hold", "--name=report", "--array=1-3", "--return=out.csv", "-e", "REGION=south", "--shell",
-                              "echo $ZKQ_INDEX >out.csv; [ $ZKQ_INDEX = 1 -o -e %s ]" % fixed)
+        (job,) = cluster.submit(
+            "--hold",
+            "--name=report",
+            "--array=1-3",
+            "--return=out.csv",
+            "-e",
+            "REGION=south",
+            "--shell",
+            "echo $ZKQ_INDEX >out.csv; [ $ZKQ_INDEX = 1 -o -e %s ]" % fixed,
+        )
         page.visit("/job/" + job, "REGION=south", "Held by")
         act(page, "Release", "1 job in queue default", "3 members")
         page.wait_for_text("REGION=south", "Download")
@@ -160,15 +178,19 @@ class Actions(unittest.TestCase):
         with tarfile.open(next(downloads.glob("*.tar"))) as files:
             self.assertEqual(files.extractfile("out.csv").read(), b"1\n")
         fixed.touch()
-        retry, = act(page, "Retry", "(2 members)")
+        (retry,) = act(page, "Retry", "(2 members)")
         self.assertEqual(cluster.result(retry)["state"], "done")
         page.wait_for_text("3 of 3 members done. This is try 2.", retry)
 
     def test_pipeline(self):
         """Neither a final stage nor a corrected schedule is a dead end."""
+
         def set_schedule(first, second):
-            path.write_text("stages: {a: {shell: '%s'}, b: {after: a, shell: '%s'}, c: {final: true, shell: 'true'}}"
-                            % (first, second), encoding="ascii")
+            path.write_text(
+                "stages: {a: {shell: '%s'}, b: {after: a, shell: '%s'}, c: {final: true, shell: 'true'}}"
+                % (first, second),
+                encoding="ascii",
+            )
             zkq(cluster, "cron", "set", "etl", RARELY, "--file=%s" % path)
 
         with open_console(start, "--allow-actions") as (cluster, _, page):
@@ -183,7 +205,7 @@ class Actions(unittest.TestCase):
             choose(page, "changed", "keep_results", "keeps results")
             choose(page, "from", "a", "runs a, b, c")
             confirm(page)
-            retry, = take_outcome(page, "submitted.")
+            (retry,) = take_outcome(page, "submitted.")
             self.assertEqual(cluster.result(retry)["job"]["counts"], {"done": 3})
             page.wait_for_text("3 of 3 members done")
             press(page, "Retry")
@@ -195,11 +217,11 @@ class Actions(unittest.TestCase):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             zkq(cluster, "cron", "set", "nightly", RARELY, "--array=1-120", "-e", "REGION=west", *FAIL)
             page.visit("/schedules?name=nightly&queue=default", "1-120", "REGION: west", "disk is full")
-            run, = act(page, "Run now")
+            (run,) = act(page, "Run now")
             cluster.result(run, 120)
             page.visit("/job/" + run, "120 failed", "REGION=west")
             page.visit("/failures", "120 tasks failed")
-            retry, = act(page, "Retry", "1 job in queue default", "(120 members)")
+            (retry,) = act(page, "Retry", "1 job in queue default", "(120 members)")
             cluster.result(retry, 120)
             act(page, "Dismiss", "120 members")
             page.wait_for_text("No tasks failed.")
@@ -227,8 +249,8 @@ class Actions(unittest.TestCase):
         press(page, "Run now")
         enter_days(page, "1 task in queue", first_day="2024-02-29", first_time="03:00")
         confirm(page)
-        run, = take_outcome(page, "Run export for 2024-02-29 03:00: submitted.")
-        manual, = act(page, "Run now", env="REGION=a=b", args="two words")
+        (run,) = take_outcome(page, "Run export for 2024-02-29 03:00: submitted.")
+        (manual,) = act(page, "Run now", env="REGION=a=b", args="two words")
         for task, output in (run, "//2024-02-29T03:00"), (manual, "two words/a=b/"):
             cluster.result(task)
             self.assertIn(output, zkq(cluster, "logs", task))
@@ -242,9 +264,21 @@ class Actions(unittest.TestCase):
 
     def check_definitions(self, cluster, page):
         """A schedule shows the order of its stages, and a script that is in the file store."""
-        zkq(cluster, "cron", "set", "stages", RARELY, "--file=-", text=json_lines([
-            {"label": "fetch", "array": "1-3", "argv": ["true"]}, {"label": "check", "argv": ["true"]},
-            {"label": "load", "after": ["fetch"], "argv": ["true"]}]))
+        zkq(
+            cluster,
+            "cron",
+            "set",
+            "stages",
+            RARELY,
+            "--file=-",
+            text=json_lines(
+                [
+                    {"label": "fetch", "array": "1-3", "argv": ["true"]},
+                    {"label": "check", "argv": ["true"]},
+                    {"label": "load", "after": ["fetch"], "argv": ["true"]},
+                ]
+            ),
+        )
         page.visit("/schedules?name=stages&queue=default", "load:", "after: fetch")
         cluster.store(wait=True)
         script, model = pathlib.Path(cluster.folder, "train.sh"), pathlib.Path(cluster.folder, "model")
@@ -259,7 +293,7 @@ class Actions(unittest.TestCase):
         zkq(cluster, "limit", "set", "database", "2")
         page.visit("/queue/default", "at most 3 tasks", "database: 0 of 2")
         act(page, "Pause", reason="migration")
-        task, = cluster.submit("true")
+        (task,) = cluster.submit("true")
         self.assertEqual(status(cluster, task)["reason_code"], "QueuePaused")
         page.wait_for_text("migration", "the queue is paused")
         act(page, "Resume", "1 waiting")
@@ -275,7 +309,7 @@ class Actions(unittest.TestCase):
         def drained():
             return ["drain" in worker for worker in items(cluster, "worker", "list")]
 
-        task, = cluster.submit("--name=encode", "sleep", "1000")
+        (task,) = cluster.submit("--name=encode", "sleep", "1000")
         page.visit("/worker/w1", "rack=r7", "encode")
         cluster.worker("w2")
         cluster.ready(2)
@@ -329,7 +363,7 @@ class LimitedKeys(teamcase.TeamCase):
 
             page.sign_in(web.origin + "/#key=digest:" + self.secret("render"))
             page.visit("/failures", "1 task failed")
-            retry, = act(page, "Retry", "1 task in queue render")
+            (retry,) = act(page, "Retry", "1 task in queue render")
             self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs)], [retry, None])
             cluster.result(retry)
             act(page, "Dismiss", "queue render")
@@ -354,12 +388,18 @@ class EveryAction(teamcase.TeamCase):
         cluster.worker("w2")
         cluster.ready(2)
         retried, dismissed = (submit_and_wait(cluster, "-Q", "render", *FAIL) for _ in range(2))
-        cancelled, held, released = (self.submit(None, "render", *hold, "--where=rack==r8", "true")
-                                     for hold in ([], [], ["--hold"]))
+        cancelled, held, released = (
+            self.submit(None, "render", *hold, "--where=rack==r8", "true") for hold in ([], [], ["--hold"])
+        )
         for name in "run", "pause", "resume":
             zkq(cluster, "cron", "set", "-Q", "render", name, RARELY, "true")
-        for command in ("cron pause -Q render resume", "queue pause sales", "queue set render --max-running=3",
-                        "limit set database 2", "worker drain w2"):
+        for command in (
+            "cron pause -Q render resume",
+            "queue pause sales",
+            "queue set render --max-running=3",
+            "limit set database 2",
+            "worker drain w2",
+        ):
             zkq(cluster, *command.split())
 
         def find(kind, name):
@@ -367,8 +407,10 @@ class EveryAction(teamcase.TeamCase):
 
         return {
             "task.retry": ({"ids": [retried]}, lambda: "retried_as" in status(cluster, retried)),
-            "task.dismiss": ({"ids": [dismissed]},
-                             lambda: dismissed not in zkq(cluster, "retry", "--failed", "--dry-run", "--json")),
+            "task.dismiss": (
+                {"ids": [dismissed]},
+                lambda: dismissed not in zkq(cluster, "retry", "--failed", "--dry-run", "--json"),
+            ),
             "task.cancel": ({"ids": [cancelled]}, lambda: status(cluster, cancelled)["state"] == "cancelled"),
             "task.hold": ({"ids": [held]}, lambda: status(cluster, held)["state"] == "held"),
             "task.release": ({"ids": [released]}, lambda: status(cluster, released)["state"] == "waiting"),
@@ -394,15 +436,21 @@ class EveryAction(teamcase.TeamCase):
 
             def perform(methods, *outcome):
                 for method in sorted(methods):
-                    page.run("importModule('outcomes.js').then(({ perform }) => perform(...arguments))",
-                             method, method, [actions[method][0]])
+                    page.run(
+                        "importModule('outcomes.js').then(({ perform }) => perform(...arguments))",
+                        method,
+                        method,
+                        [actions[method][0]],
+                    )
                     take_outcome(page, method, *outcome)
 
             def in_effect():
                 return {method for method, (_, check) in actions.items() if check()}
 
             sign_in("admin")
-            self.assertCountEqual(actions, page.run("return importModule('strings.js').then(({ T }) => T.actions.verbs)"))
+            self.assertCountEqual(
+                actions, page.run("return importModule('strings.js').then(({ T }) => T.actions.verbs)")
+            )
             cluster.ensemble.kill_server(cluster.ensemble.servers[0])
             page.wait_for_text("ZooKeeper is not responding.")
             perform(actions, "failed.", "ZooKeeper")

@@ -19,8 +19,8 @@ VIEW_BYTES = 100000
 STREAM_BYTES_PER_S = 5000
 FOLLOWED_LINES = 2000
 READS_PER_S = 500
-SERVER_BYTES = 150 * 10 ** 6
-IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
+SERVER_BYTES = 150 * 10**6
+IDLE_S = 60  # zkq web closes its ZooKeeper session this long after the last viewer has left
 
 
 def peak_memory(daemon):
@@ -44,13 +44,15 @@ def wait_for_replies(page):
 
     The text of a view does not show this. A view can add calls when its first replies arrive. It then opens another
     stream, and displays the old replies until that stream repeats them."""
+
     def complete_replies():
         stream = latest_stream(page)
         query = urllib.parse.parse_qs(urllib.parse.urlsplit(stream["url"]).query)
-        calls = [call for call in json.loads(query["watch"][0]) if call["method"] != "task.output"]     # sends only items
+        calls = [call for call in json.loads(query["watch"][0]) if call["method"] != "task.output"]  # sends only items
         replies = {json.loads(event["data"])["watch"]: event for event in reversed(stream_events(page, "reply"))}
         page.settle()
         return latest_stream(page) == stream and len(replies) == len(calls) and list(replies.values())
+
     return page.wait(complete_replies, "every call of the view has a reply")
 
 
@@ -76,14 +78,16 @@ class Budgets(unittest.TestCase):
             page.open("/workers", "1,000 workers accept")
             wait_for_replies(page)
             self.check_rates(cluster, large, page, 60 if OPTIONS.all else 4)
-            print("zkq-web: %d MB" % (peak_memory(cluster.web) / 10 ** 6))
+            print("zkq-web: %d MB" % (peak_memory(cluster.web) / 10**6))
             if not OPTIONS.wrap:
                 self.assertLessEqual(peak_memory(cluster.web), SERVER_BYTES)
 
     def check_rates(self, cluster, large, page, seconds):
         """Workers report faster than the console may read. A busy machine can only lower the measured rates."""
+
         def packets():
             return int(cluster.ensemble.servers[0].counters()["zk_packets_received"])
+
         earlier = len(stream_events(page, "reply", "patch", "status"))
         started, packets_before, rounds = time.monotonic(), packets(), itertools.count()
         while time.monotonic() < started + seconds or not stream_events(page, "patch"):
@@ -103,8 +107,10 @@ class Budgets(unittest.TestCase):
     @stories.slow
     def test_no_viewers(self):
         """Without viewers, zkq web closes its ZooKeeper session, and opens a new one for the next viewer."""
+
         def connections():
             return int(cluster.ensemble.servers[0].counters()["zk_num_alive_connections"])
+
         with open_console(lambda cluster: Large(cluster, 4000, 10, 100)) as (cluster, large, page):
             page.open("/workers", "10 workers accept")
             before = connections()
@@ -116,6 +122,7 @@ class Budgets(unittest.TestCase):
     @stories.slow
     def test_tab_memory(self):
         """A tab that follows endless output keeps a bounded number of lines and elements."""
+
         def fill(cluster):
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -127,8 +134,9 @@ class Budgets(unittest.TestCase):
             self.assertLessEqual(page.run("return document.querySelectorAll('.lines > div').length"), FOLLOWED_LINES)
             page.devtools("HeapProfiler.collectGarbage")
             return page.devtools("Runtime.getHeapUsage")["usedSize"]
+
         with open_console(fill) as (_, task, page):
             page.open("/task/" + task, "0200")
             early, late = heap_after(15000), heap_after(75000)
             print("heap: %d kB, then %d kB" % (early / 1000, late / 1000))
-            self.assertLess(late, early + 2 * 10 ** 6)      # the additional lines have 6 MB of text
+            self.assertLess(late, early + 2 * 10**6)  # the additional lines have 6 MB of text

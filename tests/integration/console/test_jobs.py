@@ -80,8 +80,19 @@ def fail_last_night(cluster, pace=0):
     path = pathlib.Path(cluster.folder, "warehouse.yaml")
     path.write_text(WAREHOUSE, encoding="ascii")
     night = time.gmtime(time.time() - 8 * 3600)
-    zkq(cluster, "cron", "set", "warehouse", "--at=30 %d * * *" % night.tm_hour, "--tz=UTC", "--file=%s" % path,
-        "-e", "FIXED=%s/fixed" % cluster.folder, "-e", "PACE=%d" % pace)
+    zkq(
+        cluster,
+        "cron",
+        "set",
+        "warehouse",
+        "--at=30 %d * * *" % night.tm_hour,
+        "--tz=UTC",
+        "--file=%s" % path,
+        "-e",
+        "FIXED=%s/fixed" % cluster.folder,
+        "-e",
+        "PACE=%d" % pace,
+    )
     run = zkq(cluster, "cron", "run", "warehouse", time.strftime("--date=%Y-%m-%dT%H:30:00Z", night)).strip()
     cluster.result(run, 120)
     return run
@@ -108,7 +119,14 @@ class Jobs(unittest.TestCase):
         follow(page, ".graph", "load_warehouse", "warehouse/load_warehouse", "connecting to dwh1")
         follow(page, ".crumbs", "warehouse", "19 of 22 members done")
         pathlib.Path(cluster.folder, "fixed").touch()
-        press(page, "Retry", "runs load_warehouse", "Continue from", "As the schedule has it now", "drop_temp_tables has run")
+        press(
+            page,
+            "Retry",
+            "runs load_warehouse",
+            "Continue from",
+            "As the schedule has it now",
+            "drop_temp_tables has run",
+        )
         confirm(page)
         take_outcome(page, "Retry warehouse: submitted.")
         page.wait_for_text("Done at", "22 of 22 members done")
@@ -125,18 +143,34 @@ class Jobs(unittest.TestCase):
         page.press(Keys.ENTER)
         page.wait_for_text("warehouse/extract_events[3]", selector="h1")
         follow(page, "nav", "Overview", "No problems.")
-        self.assertEqual(page.run("return [...document.querySelectorAll('.columns th')]"
-                                  ".filter(each => each.scrollWidth > each.clientWidth).map(each => each.textContent)"), [])
+        self.assertEqual(
+            page.run(
+                "return [...document.querySelectorAll('.columns th')]"
+                ".filter(each => each.scrollWidth > each.clientWidth).map(each => each.textContent)"
+            ),
+            [],
+        )
         self.assertRegex(zkq(cluster, "status", "-a", "--no-header"), r"\A.*DONE.* 2  .* 22 of 22 done\n\Z")
-        self.assertRegex(zkq(cluster, "show", "warehouse"), r"(?s)extract_orders: 1 of 1 done, 1 kept.*Tries +1 +%s +FAILED" % run)
+        self.assertRegex(
+            zkq(cluster, "show", "warehouse"), r"(?s)extract_orders: 1 of 1 done, 1 kept.*Tries +1 +%s +FAILED" % run
+        )
 
     @stories.slow
     def test_errors_and_cancelled_retry(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
-            job = submit_and_wait(cluster, "--name=render", "--array=1-60", "--shell", """case {} in
-                ?) ;; *0) echo 'error: no texture'; exit 1;; *) echo 'error: frame {} is empty'; exit 2;; esac""")
-            page.visit("/job/" + job, "render[11] and 44 more exit 2: error: frame 11 is empty",
-                       "render[10] and 5 more exit 1: error: no texture")
+            job = submit_and_wait(
+                cluster,
+                "--name=render",
+                "--array=1-60",
+                "--shell",
+                """case {} in
+                ?) ;; *0) echo 'error: no texture'; exit 1;; *) echo 'error: frame {} is empty'; exit 2;; esac""",
+            )
+            page.visit(
+                "/job/" + job,
+                "render[11] and 44 more exit 2: error: frame 11 is empty",
+                "render[10] and 5 more exit 1: error: no texture",
+            )
             zkq(cluster, "queue", "pause", "default")
             for number in 2, 3:
                 act(page, "Retry", "(51 members)")
@@ -144,8 +178,10 @@ class Jobs(unittest.TestCase):
                 act(page, "Cancel")
                 page.wait_for_text("Cancelled at", "51 cancelled")
                 self.assertEqual(page.texts("main .verb"), ["Retry"])
-            page.run("""const squares = document.querySelector('.stages div > svg'), { x, y } = squares.getBoundingClientRect();
-                squares.dispatchEvent(new MouseEvent('click', { bubbles: true, clientX: x + 20, clientY: y + 5 }))""")
+            page.run(
+                """const squares = document.querySelector('.stages div > svg'), { x, y } = squares.getBoundingClientRect();
+                squares.dispatchEvent(new MouseEvent('click', { bubbles: true, clientX: x + 20, clientY: y + 5 }))"""
+            )
             page.wait_for_text("render[2]", "Done", job + "_2")
             follow(page, "nav", "Failures 51", "51 tasks failed")
             press(page, "Retry", "already retried")

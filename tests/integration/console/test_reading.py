@@ -42,7 +42,7 @@ class Output(unittest.TestCase):
 
     def check_output(self, count):
         with open_console(democlusters.start_empty) as (cluster, _, page):
-            task, = cluster.submit("sh", "-c", LONG_OUTPUT, "sh", str(count), cluster.folder + "/end")
+            (task,) = cluster.submit("sh", "-c", LONG_OUTPUT, "sh", str(count), cluster.folder + "/end")
             path = "/task/" + task
             page.visit(path + "?find=needle")
             wait_for_lines(page, [count - 1])
@@ -93,10 +93,20 @@ class Output(unittest.TestCase):
         self.assertEqual(selected[:3998], [str(number) for number in range(count - 3999, count - 1)])
 
     def check_control_sequences(self, page):
-        for text in ("\033[?25lok\033[?25h", "\033]8;;http://x\033\\ok\033]8;;\033\\", "10%\033[2K\033[1Gok", "o12\b\bk\a",
-                     "\033(B\033[mok\0337", "\033[4:3mok\033[3", "ok\033[G"):
-            self.assertEqual(page.run("return importModule('ansi.js').then(({ styled }) => styled(arguments[0]).join(''))",
-                                      text), "ok", repr(text))
+        for text in (
+            "\033[?25lok\033[?25h",
+            "\033]8;;http://x\033\\ok\033]8;;\033\\",
+            "10%\033[2K\033[1Gok",
+            "o12\b\bk\a",
+            "\033(B\033[mok\0337",
+            "\033[4:3mok\033[3",
+            "ok\033[G",
+        ):
+            self.assertEqual(
+                page.run("return importModule('ansi.js').then(({ styled }) => styled(arguments[0]).join(''))", text),
+                "ok",
+                repr(text),
+            )
 
 
 class History(unittest.TestCase):
@@ -107,6 +117,7 @@ class History(unittest.TestCase):
 
         def fill(cluster):
             return Workday(cluster, seed=1, days=6, submissions=8, failure_rate=0.7, schedules=())
+
         with open_console(fill, "--allow-actions") as (cluster, day, page):
             page.visit("/jobs")
             wait_for_runs(day.runs)
@@ -121,11 +132,13 @@ class History(unittest.TestCase):
             page.click(".range a[href*='since=all']")
             page.wait_for_text("%d tasks failed" % len(failed))
             self.assertIn(failed[-1].kind.name, page.text(".failures tbody tr"))
-            page.run("const field = document.querySelectorAll('.range input')[1]; field.focus(); field.value = arguments[0]",
-                     iso(failed[0].end + 60)[:16])
+            page.run(
+                "const field = document.querySelectorAll('.range input')[1]; field.focus(); field.value = arguments[0]",
+                iso(failed[0].end + 60)[:16],
+            )
             page.press(Keys.ENTER)
             page.wait_for_text("1 task failed", failed[0].kind.name)
-            retry, = act(page, "Retry", failed[0].kind.name)
+            (retry,) = act(page, "Retry", failed[0].kind.name)
             self.assertEqual(cluster.result(retry, 120)["state"], "done")
             page.visit("/failures?since=all", "%d tasks failed" % (len(failed) - 1))
 

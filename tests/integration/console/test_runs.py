@@ -23,8 +23,10 @@ def set_pipeline(cluster, times, *labels):
     """A stage fails if the file bad-STAGE-DATE exists, and waits while hold-STAGE does. The last one returns a
     report."""
     script = "while [ -e {0}/hold-{1} ]; do sleep 0.05; done; [ ! -e {0}/bad-{1}-$ZKQ_DATE ]"
-    stages = [{"label": label, "after": labels[:i], "shell": script.format(cluster.folder, label)}
-              for i, label in enumerate(labels)]
+    stages = [
+        {"label": label, "after": labels[:i], "shell": script.format(cluster.folder, label)}
+        for i, label in enumerate(labels)
+    ]
     stages[-1].update({"shell": "mkdir out; echo $ZKQ_DATE >'out/Umsätze Q4.csv'", "return": ["out"]})
     zkq(cluster, "cron", "set", "etl", *times, "--file=-", text=json_lines(stages))
 
@@ -80,7 +82,16 @@ class Grid(unittest.TestCase):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             set_pipeline(cluster, ["--tz=Pacific/Auckland", "--at=30 0 * * *"], "load", "report")
             zkq(cluster, "cron", "pause", "etl")
-            zkq(cluster, "cron", "set", "mart", "--tz=Pacific/Auckland", "--at=0 3 29 2 *", "--follows=etl@yesterday", "true")
+            zkq(
+                cluster,
+                "cron",
+                "set",
+                "mart",
+                "--tz=Pacific/Auckland",
+                "--at=0 3 29 2 *",
+                "--follows=etl@yesterday",
+                "true",
+            )
             page.devtools("Emulation.setTimezoneOverride", timezoneId="America/Los_Angeles")
             page.visit("/schedules?name=mart", "Follows")
             page.driver.find_element("link text", "etl@yesterday").click()
@@ -88,13 +99,17 @@ class Grid(unittest.TestCase):
             press(page, "Run now", "Pacific/Auckland")
             enter_days(page, "is in the future", first_day="2099-01-01")
             self.assertFalse(page.texts(".confirm .verb:enabled"))
-            enter_days(page, "5 times will run", first_day=week[0], first_time="00:31", last_day=week[-1], last_time="00:29")
+            enter_days(
+                page, "5 times will run", first_day=week[0], first_time="00:31", last_day=week[-1], last_time="00:29"
+            )
             enter_days(page, "7 times will run", "mart", *(day + " 00:30" for day in week), first_time="", last_time="")
             confirm(page)
             page.wait_for_text("Run etl for 2025-09-24 to 2025-09-30: submitted. Succeeded.", selector=".outcomes")
             for day in week:
                 zkq(cluster, "get", "--directory=" + day, "etl@" + day)
-                self.assertEqual(pathlib.Path(cluster.folder, day, "out", "Umsätze Q4.csv").read_text("ascii"), day + "\n")
+                self.assertEqual(
+                    pathlib.Path(cluster.folder, day, "out", "Umsätze Q4.csv").read_text("ascii"), day + "\n"
+                )
             self.assertEqual(len(zkq(cluster, "status", "--schedule=etl", "--no-header", "-o", "id").split()), 7)
 
             page.wait(lambda: page.texts(".stage a[title*='2025-09-28']"), "the grid has the stages")
@@ -140,14 +155,28 @@ class Downloads(unittest.TestCase):
         """Any file downloads as an attachment with its own name, which cannot end the header or its value."""
         names = ["a.html", 'x"; filename="evil.exe', "a\r\nSet-Cookie: b", "100% a+b&c=d#,?", "\\ü\u202e", "ü" * 127]
         with serve() as (cluster, web):
-            task = submit_and_wait(cluster, "--return=d", "sh", "-c", 'mkdir d; cd d; : >empty; ln -s /etc/passwd link;'
-                                   'head -c 9000000 /dev/zero >large; for f; do printf %s "$f" >"$f"; done', "sh", *names)
+            task = submit_and_wait(
+                cluster,
+                "--return=d",
+                "sh",
+                "-c",
+                "mkdir d; cd d; : >empty; ln -s /etc/passwd link;"
+                'head -c 9000000 /dev/zero >large; for f; do printf %s "$f" >"$f"; done',
+                "sh",
+                *names
+            )
             address = "/v1/tasks/%s/files?path=d/" % task
-            for name, data in {**{name: name.encode() for name in names}, "empty": b"", "large": bytes(9000000)}.items():
+            for name, data in {
+                **{name: name.encode() for name in names},
+                "empty": b"",
+                "large": bytes(9000000),
+            }.items():
                 response = web("GET", address + urllib.parse.quote(name))
                 self.assertTrue(response.body == data, name)
-                self.assertEqual((response.headers["Content-Type"], response.headers["Content-Length"]),
-                                 ("application/octet-stream", str(len(data))))
+                self.assertEqual(
+                    (response.headers["Content-Type"], response.headers["Content-Length"]),
+                    ("application/octet-stream", str(len(data))),
+                )
                 plain, encoded = response.headers["Content-Disposition"].split("; filename*=UTF-8''")
                 self.assertRegex(plain, r'^attachment; filename="[\w.-]+"$')
                 self.assertEqual(encoded, urllib.parse.quote(name))
@@ -158,6 +187,7 @@ class Downloads(unittest.TestCase):
 
     def test_archive_of_a_job(self):
         """The archive and the manifest have what zkq get writes, after a failure and after its retry."""
+
         def check(job, query, expected):
             cluster.result(job)
             cluster.zkq("get", "--directory=" + job, job)
@@ -168,10 +198,21 @@ class Downloads(unittest.TestCase):
 
         with serve() as (cluster, web):
             fixed = pathlib.Path(cluster.folder, "fixed")
-            job, = cluster.submit("--file=-", text=json_lines([
-                {"label": "fetch", "shell": "echo >raw", "return": ["raw"]},
-                {"label": "part", "array": "1-2", "receive": ["fetch"], "return": ["f{}"],
-                 "shell": "echo {} >f{}; [ {} = 1 -o -e %s ]" % fixed}]))
+            (job,) = cluster.submit(
+                "--file=-",
+                text=json_lines(
+                    [
+                        {"label": "fetch", "shell": "echo >raw", "return": ["raw"]},
+                        {
+                            "label": "part",
+                            "array": "1-2",
+                            "receive": ["fetch"],
+                            "return": ["f{}"],
+                            "shell": "echo {} >f{}; [ {} = 1 -o -e %s ]" % fixed,
+                        },
+                    ]
+                ),
+            )
             check(job, "?partial=true", ["f1"])
             web("GET", "/v1/tasks/%s/files" % job, status=404)
             fixed.touch()

@@ -42,7 +42,9 @@ class SignInCase(teamcase.TeamCase):
 
     def run_task(self):
         self.start()
-        return self.submit("render", "render", "-w", "-n", "frames", "--return=out", "--shell", "echo '%s' | tee out" % MARKUP)
+        return self.submit(
+            "render", "render", "-w", "-n", "frames", "--return=out", "--shell", "echo '%s' | tee out" % MARKUP
+        )
 
     def restart(self, web, *options):
         web.kill()
@@ -67,17 +69,28 @@ class Server(SignInCase):
                 events = Events(web, ("task.list", {}), **console)
                 self.addCleanup(events.close)
                 events.until(lambda events=events: events.replies)
-                self.assertCountEqual([item["id"] for item in events.replies[0]["items"]], [tasks[queue]] if queue else tasks.values())
-                self.assertEqual([events.status.get(member) for member in ("key", "queue", "allow_actions")],
-                                 [name, queue, name != "render.read"])
+                self.assertCountEqual(
+                    [item["id"] for item in events.replies[0]["items"]], [tasks[queue]] if queue else tasks.values()
+                )
+                self.assertEqual(
+                    [events.status.get(member) for member in ("key", "queue", "allow_actions")],
+                    [name, queue, name != "render.read"],
+                )
                 self.assertEqual(web("GET", "/", **console).body, web("GET", "/", token=None).body)
-                read_only("GET", "/v1/tasks", token=self.key(name))    # opens a handle that may write
-                self.assertEqual(read_only("POST", cancel, status=403, **read_only.sign_in(self.key(name))).code, "ReadOnly")
+                read_only("GET", "/v1/tasks", token=self.key(name))  # opens a handle that may write
+                self.assertEqual(
+                    read_only("POST", cancel, status=403, **read_only.sign_in(self.key(name))).code, "ReadOnly"
+                )
             for name in "sales", "render.read":
                 web("POST", cancel, status=403, **web.sign_in(self.key(name)))
             for key in self.key("worker"), self.key("render") + " " + self.key("sales"):
                 web("POST", "/v1/session", {"key": key}, 403, token=None)
-            cancelled = web("POST", cancel, Authorization="Basic cHJveHk6eA==", **web.sign_in("digest:admin:forged " + self.key("render")))
+            cancelled = web(
+                "POST",
+                cancel,
+                Authorization="Basic cHJveHk6eA==",
+                **web.sign_in("digest:admin:forged " + self.key("render")),
+            )
             self.assertRegex(cancelled["items"][0]["task"]["cancelled_by"], r"^render@\S+ \(HTTP console\)$")
 
     def test_forgery_guessing_and_flooding(self):
@@ -92,7 +105,9 @@ class Server(SignInCase):
             for guess in "", token, self.key("sales")[:-1]:
                 web("POST", "/v1/session", {"key": guess}, 401, token=None)
             began = time.monotonic()
-            for connection in [web.send("POST", "/v1/session", {"key": "digest:sales:%d" % n}, token=None) for n in range(100)]:
+            for connection in [
+                web.send("POST", "/v1/session", {"key": "digest:sales:%d" % n}, token=None) for n in range(100)
+            ]:
                 with contextlib.closing(connection):
                     self.assertEqual(connection.getresponse().status, 401)
             self.assertGreater(time.monotonic() - began, 0.3, "guesses are paced")
@@ -123,11 +138,13 @@ class Server(SignInCase):
             web("GET", "/v1/tasks", status=401, **leaving)
             web("GET", "/v1/tasks", **staying)
 
-            file, = pathlib.Path(cluster.folder).glob("zkq/web-sessions-*")
+            (file,) = pathlib.Path(cluster.folder).glob("zkq/web-sessions-*")
             self.assertEqual(file.stat().st_mode & 0o777, 0o600)
             for secret in self.secret("render"), self.secret("render").encode().hex(), staying["Zkq_Session"][-32:]:
                 self.assertNotIn(secret, file.read_text())
-            file.write_text(json.dumps({name: dict(login, expires=1) for name, login in json.loads(file.read_text()).items()}))
+            file.write_text(
+                json.dumps({name: dict(login, expires=1) for name, login in json.loads(file.read_text()).items()})
+            )
             self.restart(web)("GET", "/v1/tasks", status=401, **staying)
 
     def test_rotation(self):
@@ -157,17 +174,25 @@ class Server(SignInCase):
             def with_ticket(path, console=render):
                 return path + "?ticket=" + web("POST", "/v1/session/ticket", {"path": path}, **console)["ticket"]
 
-            for path, header, value in (("/output", "Content-Type", "text/plain; charset=utf-8"),
-                                        ("/files", "Content-Disposition", "attachment")):
+            for path, header, value in (
+                ("/output", "Content-Type", "text/plain; charset=utf-8"),
+                ("/files", "Content-Disposition", "attachment"),
+            ):
                 address = with_ticket(task + path)
                 response = web("GET", address, token=None)
                 self.assertIn(MARKUP.encode(), response.body)
-                self.assertEqual([response.headers[name] for name in (header, "X-Content-Type-Options", "Cache-Control")],
-                                 [value, "nosniff", "no-store"])
+                self.assertEqual(
+                    [response.headers[name] for name in (header, "X-Content-Type-Options", "Cache-Control")],
+                    [value, "nosniff", "no-store"],
+                )
                 web("GET", address, status=401, token=None)
                 web("GET", with_ticket(task + path, web.sign_in(self.key("sales"))), status=403, token=None)
-            for address in (task + "/output", task + "/output?ticket=" + render["Zkq_Session"], with_ticket(task),
-                            with_ticket(task + "/output").replace("/output", "/files")):
+            for address in (
+                task + "/output",
+                task + "/output?ticket=" + render["Zkq_Session"],
+                with_ticket(task),
+                with_ticket(task + "/output").replace("/output", "/files"),
+            ):
                 web("GET", address, status=401, token=None)
             web("POST", with_ticket(task + "/retry"), status=401, token=None)
             address = with_ticket(task + "/output")
@@ -202,7 +227,7 @@ class Page(SignInCase):
             page.wait_for_text("frames", MARKUP, "Sign out (render)")
             self.assertEqual(page.layout_problems([320, 1000]), [])
             self.assertEqual(page.driver.current_url, web.url + address)
-            token, = page.run("return Object.values({ ...localStorage, ...sessionStorage })")
+            (token,) = page.run("return Object.values({ ...localStorage, ...sessionStorage })")
             self.assertRegex(token, r"^session\.\w{32}$")
 
             self.check_downloads(page, task)
@@ -227,13 +252,17 @@ class Page(SignInCase):
     def check_downloads(self, page, task):
         directory = pathlib.Path(self.cluster.folder)
         page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(directory))
-        page.run("document.body.appendChild(Object.assign(document.createElement('a'), arguments[0])).click()",
-                 {"href": "/v1/tasks/%s/files" % task, "download": "saved.tar"})
-        saved = page.wait(lambda: next((file for file in directory.glob("*.tar") if file.stat().st_size), None), "the download")
+        page.run(
+            "document.body.appendChild(Object.assign(document.createElement('a'), arguments[0])).click()",
+            {"href": "/v1/tasks/%s/files" % task, "download": "saved.tar"},
+        )
+        saved = page.wait(
+            lambda: next((file for file in directory.glob("*.tar") if file.stat().st_size), None), "the download"
+        )
         self.assertEqual(saved.name, "saved.tar")
         with tarfile.open(saved) as archive:
             self.assertEqual(archive.getnames(), ["out"])
         page.open("/v1/tasks/%s/output" % task, MARKUP)
-        page.driver.refresh()   # with a used ticket
+        page.driver.refresh()  # with a used ticket
         page.wait_for_text(MARKUP)
         self.assertEqual(page.run("return [document.contentType, window.pwned]"), ["text/plain", None])

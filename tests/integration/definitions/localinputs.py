@@ -17,10 +17,22 @@ WORK = """input=$(cat) sent=$(cat "${ZKQ_SCRATCH:-/nonexistent}"/*.dat 2>/dev/nu
 echo %(version)s item=${1-} A=${A-} B=${B-} C=${C-} H=${H-} input=$input sent= $sent >>%(top)s/ledger
 [ -e %(top)s/fixed ] || exit 65
 """
-FILES = {"env-file": ["a.env", "b.env"], "stdin": ["a.txt", "b.txt"], "each": ["a.list", "b.list"], "send": ["a.dat", "b.dat"]}
+FILES = {
+    "env-file": ["a.env", "b.env"],
+    "stdin": ["a.txt", "b.txt"],
+    "each": ["a.list", "b.list"],
+    "send": ["a.dat", "b.dat"],
+}
 NAMES = ["job.sh", *(name for names in FILES.values() for name in names)]
-SPELLINGS = {"plain": "%(name)s", "dot": "./%(name)s", "absolute": "%(top)s/own/%(name)s", "detour": "../own/%(name)s",
-             "link": "%(name)s.link", "outside": "../%(name)s", "pipe": "/dev/stdin"}
+SPELLINGS = {
+    "plain": "%(name)s",
+    "dot": "./%(name)s",
+    "absolute": "%(top)s/own/%(name)s",
+    "detour": "../own/%(name)s",
+    "link": "%(name)s.link",
+    "outside": "../%(name)s",
+    "pipe": "/dev/stdin",
+}
 KEPT = {"env-file": "variables", "stdin": "standard input", "each": "items"}
 PIPELINE = "stages: {only: {command: ./job.sh, env: {A: stage}%s}}\n"
 
@@ -45,12 +57,22 @@ def draw_case(draw):
     first = draw_options(names + ["each"] * (command in ("script", "plain")), 5)
     names += ["each"] * ("each" in first)
     if command == "plain" and not first.keys() - {"env"}:
-        names = ["env-file", "stdin", "env"]    # such a task records no command line to which files could be added
-    steps = [{"edits": [name for name in NAMES if draw(st.booleans())], "options": draw_options(names, one_of([0, 1, 2])),
-              "rereads": draw(st.booleans()), "place": one_of(["own", "own", "own", "other", "other", "http"])}
-             for _ in range(one_of([2, 3, 4]))]
-    return {"way": one_of(["Inputs of retries", "Inputs of retries", "Inputs of cron set"]), "command": command,
-            "options": first, "steps": steps}
+        names = ["env-file", "stdin", "env"]  # such a task records no command line to which files could be added
+    steps = [
+        {
+            "edits": [name for name in NAMES if draw(st.booleans())],
+            "options": draw_options(names, one_of([0, 1, 2])),
+            "rereads": draw(st.booleans()),
+            "place": one_of(["own", "own", "own", "other", "other", "http"]),
+        }
+        for _ in range(one_of([2, 3, 4]))
+    ]
+    return {
+        "way": one_of(["Inputs of retries", "Inputs of retries", "Inputs of cron set"]),
+        "command": command,
+        "options": first,
+        "steps": steps,
+    }
 
 
 class Comparison:
@@ -59,16 +81,16 @@ class Comparison:
     def __init__(self, interfaces, trial, case):
         self.api, self.trial, self.case, self.top = interfaces, trial, case, trial.directory
         self.schedule = "i%d" % trial.number if case["way"] == "Inputs of cron set" else None
-        self.versions = collections.Counter()       # of the local files
-        self.number, self.id = 0, None              # of the latest command line, and its task
-        self.paths = {}                             # by option, or by name for sent files: (name, spelling)
-        self.contents = {}                          # what the definition has for each of them
-        self.variables, self.inherited = {}, {}     # of --env and --here
+        self.versions = collections.Counter()  # of the local files
+        self.number, self.id = 0, None  # of the latest command line, and its task
+        self.paths = {}  # by option, or by name for sent files: (name, spelling)
+        self.contents = {}  # what the definition has for each of them
+        self.variables, self.inherited = {}, {}  # of --env and --here
         self.has_stage_input = case["command"] == "pipeline with input"
-        self.has_moved = False                      # a command in the other directory has named files
+        self.has_moved = False  # a command in the other directory has named files
         self.has_origin = case["command"] != "plain" or bool(case["options"].keys() - {"env"})
-        self.recorded = {}                          # the paths at the last time that all files were read
-        self.added = set()                          # the options whose files a retry has added since then
+        self.recorded = {}  # the paths at the last time that all files were read
+        self.added = set()  # the options whose files a retry has added since then
         if case["command"] != "plain":
             self.paths["script"] = "job.sh", "plain"
 
@@ -101,7 +123,9 @@ class Comparison:
         if "stdin" in options and self.number and not self.schedule:
             self.has_stage_input = False
         if rereads:
-            self.contents.update({key: self.label(name) for key, (name, spelling) in self.paths.items() if spelling != "pipe"})
+            self.contents.update(
+                {key: self.label(name) for key, (name, spelling) in self.paths.items() if spelling != "pipe"}
+            )
         if rereads and self.has_origin:
             self.added -= options.keys()
             self.recorded.update({key: value for key, value in self.paths.items() if key not in self.added})
@@ -134,7 +158,9 @@ class Comparison:
         for place in "own", "other", ".":
             directory = self.top / place
             directory.mkdir(exist_ok=True)
-            (directory / "p.yaml").write_text(PIPELINE % (", stdin-text: stage" * self.case["command"].endswith("input")))
+            (directory / "p.yaml").write_text(
+                PIPELINE % (", stdin-text: stage" * self.case["command"].endswith("input"))
+            )
             for name in NAMES:
                 (directory / name).write_text(self.text(name, "private" if place == "other" else self.label(name)))
                 with contextlib.suppress(FileExistsError):
@@ -152,7 +178,9 @@ class Comparison:
     def zkq(self, command, options, operands, place):
         words = [self.as_word(option, *value) for option, value in options.items()]
         piped = "".join(self.text(name, self.label(name)) for name, spelling in options.values() if spelling == "pipe")
-        return self.trial.zkq(*command, *words, *operands, cwd=self.top / place, env=self.environment(), text=piped or None)
+        return self.trial.zkq(
+            *command, *words, *operands, cwd=self.top / place, env=self.environment(), text=piped or None
+        )
 
     def correct(self, options, rereads, place, flags=()):
         """Runs a correction, and follows its refusals, which may add to the options. Returns the accepted command."""
@@ -176,7 +204,9 @@ class Comparison:
             self.trial.refused("a path is outside, or was given elsewhere; continued with --trust-file")
             return self.correct(options, rereads, place, ["--trust-file"])
         proposed = shlex.split(done.stderr.partition(" add: ")[2])
-        again = {key: value for key, value in stored.items() if key in self.added and self.as_word(key, *value) in proposed}
+        again = {
+            key: value for key, value in stored.items() if key in self.added and self.as_word(key, *value) in proposed
+        }
         if not again or len(again) != len(proposed):
             raise Wrong("ordinary work was refused: " + taskfields.summarize(done.stderr))
         self.trial.refused("a file was added to a stored definition; named it again")
@@ -184,7 +214,11 @@ class Comparison:
         return self.correct(options, rereads, "own", flags)
 
     def check(self, task_id):
-        self.id = self.api.client.call("schedule.run", name=self.schedule, queue="default")["id"] if self.schedule else task_id
+        self.id = (
+            self.api.client.call("schedule.run", name=self.schedule, queue="default")["id"]
+            if self.schedule
+            else task_id
+        )
         ledger = self.top / "ledger"
         self.api.wait(self.id)
         seen = sorted(ledger.read_text().splitlines())
@@ -205,7 +239,10 @@ class Comparison:
             place = "own"
         if place == "other":
             self.trial.note("another directory")
-            options = {option: (name, "pipe" if spelling == "pipe" else "absolute") for option, (name, spelling) in options.items()}
+            options = {
+                option: (name, "pipe" if spelling == "pipe" else "absolute")
+                for option, (name, spelling) in options.items()
+            }
         done = self.correct(options, rereads, place)
         says_old = "as they were submitted" in done.stderr
         if self.schedule:
@@ -218,7 +255,12 @@ class Comparison:
         if self.paths and not (rereads or says_old or self.schedule):
             raise Wrong("a plain retry does not say that it uses the old files")
         for option, (_, spelling) in self.paths.items():
-            if rereads and spelling == "pipe" and option not in options and "earlier " + KEPT[option] not in done.stderr:
+            if (
+                rereads
+                and spelling == "pipe"
+                and option not in options
+                and "earlier " + KEPT[option] not in done.stderr
+            ):
                 raise Wrong("the contents of a pipe were kept silently")
 
     def run_steps(self):

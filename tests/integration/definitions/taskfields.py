@@ -53,8 +53,10 @@ SAMPLES = {
     "chdir": texts("cwd", "/tmp", "/usr"),
     "cpus": numbers("cpus", 1, 2, 0.5),
     "description": texts("description", "loads the rows", "owner: Anna"),
-    "env": {text: {"env": dict([text.split("=")])}
-            for text in ("A=1", "A=no", "A=", "A=$file", "B=1", "B=a 'b' $B", "C=file", "PATH=/usr/bin:/bin")},
+    "env": {
+        text: {"env": dict([text.split("=")])}
+        for text in ("A=1", "A=no", "A=", "A=$file", "B=1", "B=a 'b' $B", "C=file", "PATH=/usr/bin:/bin")
+    },
     "env-file": {"a.env": {"env": {"A": "$file"}}, "c.env": {"env": {"C": "file"}}},
     "gpus": numbers("gpus", 1, 2, 0),
     "group": texts("group", "red", "blue"),
@@ -79,8 +81,12 @@ SAMPLES = {
     "preemptible": {"": {"preemptible": True}},
     "priority": numbers("priority", 5, 0, 9),
     "receive": lists("receive", "@fifth"),
-    "res": {"licence=1": {"resources": {"licence": 1}}, "licence=2": {"resources": {"licence": 2}},
-            "gpu=3": {"resources": {"gpu": 3}}, "mem=256M": {"resources": {"mem": 256 << 20}}},
+    "res": {
+        "licence=1": {"resources": {"licence": 1}},
+        "licence=2": {"resources": {"licence": 2}},
+        "gpu=3": {"resources": {"gpu": 3}},
+        "mem=256M": {"resources": {"mem": 256 << 20}},
+    },
     "restart": texts("restart", "always"),
     "retries": numbers("retries", 1, 3, 0),
     "retry-delay": {"10s": {"retry_delay": 10}, "1m": {"retry_delay": 60}},
@@ -114,7 +120,18 @@ REPEATABLE = ADDING | {"no-retry-on", "retry-on", "return", "secret"}
 # These members of the JSON consist of named values.
 NAMED = {"env", "limits", "resources"}
 # In a job, these belong to the job unless a stage has them.
-OF_JOB = {"after", "after-any", "after-fail", "description", "name", "notify", "on-done", "on-end", "on-fail", "start-at"}
+OF_JOB = {
+    "after",
+    "after-any",
+    "after-fail",
+    "description",
+    "name",
+    "notify",
+    "on-done",
+    "on-end",
+    "on-fail",
+    "start-at",
+}
 # A schedule and a correction cannot have these.
 OF_START = {"after", "after-any", "after-fail", "receive", "start-at", "start-by"}
 RETRY_RULES = {"no-retry-on", "retry-delay", "retry-max-delay", "retry-on"}
@@ -161,8 +178,11 @@ def contradict(first, second):
     def matches(setting, patterns):
         return setting[1] is not None and bool({setting, setting[0]} & patterns)
 
-    return any(matches(one, {pattern}) and matches(other, patterns)
-               for pattern, patterns in CONTRADICTIONS for one, other in [(first, second), (second, first)])
+    return any(
+        matches(one, {pattern}) and matches(other, patterns)
+        for pattern, patterns in CONTRADICTIONS
+        for one, other in [(first, second), (second, first)]
+    )
 
 
 def displaces(new, layer, old, old_layer):
@@ -173,7 +193,7 @@ def displaces(new, layer, old, old_layer):
     # A rule for retries has no effect of its own; only the number of retries contradicts at-most-once.
     if new[0] in RETRY_RULES and old[0] == "at-most-once":
         return False
-    if subject(old)[:len(subject(new))] != subject(new):
+    if subject(old)[: len(subject(new))] != subject(new):
         return contradict(new, old)
     if kind == "env":
         return layer.is_options or layer.is_correction or not old_layer.is_options
@@ -201,8 +221,12 @@ def combine(layers):
             if new[1] is not None and not is_overridden:
                 remaining.append((new, layer))
     settings = list(dict.fromkeys(setting for setting, _ in remaining))
-    return [one for one in settings if subject(one)[0] != "limits"
-            or one == min((other for other in settings if subject(other) == subject(one)), key=strictness)]
+    return [
+        one
+        for one in settings
+        if subject(one)[0] != "limits"
+        or one == min((other for other in settings if subject(other) == subject(one)), key=strictness)
+    ]
 
 
 def inline_env_file(settings):
@@ -240,6 +264,7 @@ def can_add(settings, new):
 
 # ---- the ways to write settings ----
 
+
 def argument(option, text):
     """Returns the text to write. A sample such as "@first" stands for the id that the test has put into its JSON."""
     return SAMPLES[option][text][option.replace("-", "_")][0] if text.startswith("@") else text
@@ -250,7 +275,9 @@ def as_options(settings):
 
 
 def as_directives(settings):
-    return "".join("#ZKQ --%s %s\n" % (option, text and shlex.quote(argument(option, text))) for option, text in settings)
+    return "".join(
+        "#ZKQ --%s %s\n" % (option, text and shlex.quote(argument(option, text))) for option, text in settings
+    )
 
 
 def as_yaml(settings):
@@ -263,14 +290,22 @@ def as_yaml(settings):
             values.append(text if is_shell_command else argument(option, text).replace("$", "$$") or True)
     if mapping.get("env"):
         mapping["env"] = dict(text.split("=", 1) for text in mapping["env"])
-    return {option: values[0] if isinstance(values, list) and len(values) == 1 else values
-            for option, values in mapping.items()}
+    return {
+        option: values[0] if isinstance(values, list) and len(values) == 1 else values
+        for option, values in mapping.items()
+    }
 
 
 def write_yaml(path, mapping):
     """Writes JSON, which is also YAML, without the quotes around simple words."""
-    path.write_text(re.sub(r'"(?:[^"\\]|\\.)*"', lambda match: re.sub(r'^"(\w[\w.-]*)"$', r"\1", match[0]),
-                           json.dumps(mapping, indent=1)) + "\n")
+    path.write_text(
+        re.sub(
+            r'"(?:[^"\\]|\\.)*"',
+            lambda match: re.sub(r'^"(\w[\w.-]*)"$', r"\1", match[0]),
+            json.dumps(mapping, indent=1),
+        )
+        + "\n"
+    )
 
 
 def as_json(settings):
@@ -288,6 +323,7 @@ def as_json(settings):
 
 
 # ---- the interfaces ----
+
 
 class Refusal(Exception):
     """An interface has refused a request with this message."""
@@ -346,8 +382,11 @@ class Interfaces:
 def start_cluster(cluster, with_worker=True):
     """Starts the daemons, with a worker that can run a task with any of the samples. Returns the Interfaces."""
     # --here copies the environment, and a failure prints it.
-    cluster.environment = {name: value for name, value in cluster.environment.items()
-                           if name in ("PATH", "TZ") or name.startswith("ZKQ_") or name.endswith("SAN_OPTIONS")}
+    cluster.environment = {
+        name: value
+        for name, value in cluster.environment.items()
+        if name in ("PATH", "TZ") or name.startswith("ZKQ_") or name.endswith("SAN_OPTIONS")
+    }
     cluster.log_level = "warning"
     cluster.dispatcher("d1")
     cluster.ready(0)
@@ -359,9 +398,17 @@ def start_cluster(cluster, with_worker=True):
         secretfile.write(folder / "secret", "Zq7x-Kp2")
         secretfile.write(folder / "image-command", '#!/bin/sh\nexport IMAGE="$1"\nshift\nexec "$@"\n')
         (folder / "image-command").chmod(0o700)
-        cluster.worker("w1", 8, extra=[
-            "--secrets=TOKEN=%s/secret,PASSWORD=%s/secret" % (folder, folder), "--image-command=%s/image-command" % folder,
-            "--label=a,b,c,zone=eu,rack=1", "--resource=licence(8),gpu[0,1,2,3]", "--location=/eu"])
+        cluster.worker(
+            "w1",
+            8,
+            extra=[
+                "--secrets=TOKEN=%s/secret,PASSWORD=%s/secret" % (folder, folder),
+                "--image-command=%s/image-command" % folder,
+                "--label=a,b,c,zone=eu,rack=1",
+                "--resource=licence(8),gpu[0,1,2,3]",
+                "--location=/eu",
+            ],
+        )
         cluster.ready(1)
     return Interfaces(cluster)
 

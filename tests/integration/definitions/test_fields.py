@@ -12,36 +12,106 @@ import unittest
 import urllib.parse
 
 from definitions import taskfields
-from definitions.taskfields import (NEVER, OF_JOB, OF_START, SAMPLES, Layer, Refusal, as_directives, as_json,
-                                    as_options, as_yaml, combine, write_yaml, zkq)
+from definitions.taskfields import (
+    NEVER,
+    OF_JOB,
+    OF_START,
+    SAMPLES,
+    Layer,
+    Refusal,
+    as_directives,
+    as_json,
+    as_options,
+    as_yaml,
+    combine,
+    write_yaml,
+    zkq,
+)
 from harness import randomized
 from harness.randomized import Wrong, strategies as st
 from harness.stories import Cluster
 
 # The members of a stored task that describe its command, its submission or its place in a job.
-NOT_COMPARED = {"argv", "at", "by", "date", "default_date", "files_base64", "files_digest", "index", "job_files", "job_size",
-                "label", "lineage", "missed", "noop", "retry_of", "schedule", "scheduled_time", "script", "script_returns",
-                "shell", "sig", "time_of_day", "turn", "v"}
+NOT_COMPARED = {
+    "argv",
+    "at",
+    "by",
+    "date",
+    "default_date",
+    "files_base64",
+    "files_digest",
+    "index",
+    "job_files",
+    "job_size",
+    "label",
+    "lineage",
+    "missed",
+    "noop",
+    "retry_of",
+    "schedule",
+    "scheduled_time",
+    "script",
+    "script_returns",
+    "shell",
+    "sig",
+    "time_of_day",
+    "turn",
+    "v",
+}
 JOB_KEYS = {key for option in OF_JOB for sample in SAMPLES[option].values() for key in sample}
 # What --here copies. A retry does not have these variables.
 CLIENT_VARIABLES = {"A": "here", "C": "here", "D": "$here"}
 # A case takes its fields from few of these groups, so that they meet often.
-GROUPS = [["env", "env-file"], ["mem", "gpus", "res"], ["limit", "mutex"], ["affinity", "near", "policy"], ["where", "not-on"],
-          ["retries", "at-most-once", "non-exclusive", "preemptible", "on-lost"], ["retries", *sorted(taskfields.RETRY_RULES)],
-          ["restart", "retries", "on-lost"], ["notify", "name"], *([option] for option in SAMPLES)]
+GROUPS = [
+    ["env", "env-file"],
+    ["mem", "gpus", "res"],
+    ["limit", "mutex"],
+    ["affinity", "near", "policy"],
+    ["where", "not-on"],
+    ["retries", "at-most-once", "non-exclusive", "preemptible", "on-lost"],
+    ["retries", *sorted(taskfields.RETRY_RULES)],
+    ["restart", "retries", "on-lost"],
+    ["notify", "name"],
+    *([option] for option in SAMPLES),
+]
 # An option, and a setting without which it has no effect.
 PREREQUISITES = dict.fromkeys(taskfields.RETRY_RULES, ("retries", "3"))
 # The query parameter of each option that has one.
-QUERY_PARAMETERS = {"chdir": "cwd", "res": "resource", "time-limit": "time_limit", **{option: option for option in [
-    "after", "cpus", "env", "group", "image", "limit", "mem", "mutex", "name", "notify", "priority", "receive", "retries",
-    "return", "secret", "where"]}}
+QUERY_PARAMETERS = {
+    "chdir": "cwd",
+    "res": "resource",
+    "time-limit": "time_limit",
+    **{
+        option: option
+        for option in [
+            "after",
+            "cpus",
+            "env",
+            "group",
+            "image",
+            "limit",
+            "mem",
+            "mutex",
+            "name",
+            "notify",
+            "priority",
+            "receive",
+            "retries",
+            "return",
+            "secret",
+            "where",
+        ]
+    },
+}
 WITHOUT_REMOVAL = {"at-most-once", "env-file", "mutex", "non-exclusive", "preemptible", "res"}
 
 
 # ---- the ways to write a definition ----
 
+
 class Way:
     """places maps the name of each place that can have fields to its syntax. The case has their settings."""
+
     places = {}
     is_job = is_schedule = has_options = False
 
@@ -112,7 +182,7 @@ class Array(Options):
 
     @classmethod
     def allows(cls, place, setting):
-        return setting[0] != "name" and super().allows(place, setting)     # it also names the members
+        return setting[0] != "name" and super().allows(place, setting)  # it also names the members
 
     def submit(self):
         return self.zkq("submit", "--array=1-2", *self.options(), "./job.sh")
@@ -138,8 +208,10 @@ class Pipeline(Way):
     file = "p.yaml"
 
     def yaml_stages(self):
-        return {"a": {"command": "./job.sh", **as_yaml(self.at["stage"])},
-                "b": {"shell": "true", **as_yaml(self.at["other stage"])}}
+        return {
+            "a": {"command": "./job.sh", **as_yaml(self.at["stage"])},
+            "b": {"shell": "true", **as_yaml(self.at["other stage"])},
+        }
 
     def write_pipeline(self, top="top"):
         write_yaml(self.trial.directory / "p.yaml", {**as_yaml(self.at[top]), "stages": self.yaml_stages()})
@@ -160,8 +232,10 @@ class JsonLines(Way):
     is_job = has_options = True
 
     def tasks(self):
-        return [{"label": label, "argv": ["true"], **as_json(self.at[place])}
-                for label, place in [("a", "stage"), ("b", "other stage")]]
+        return [
+            {"label": label, "argv": ["true"], **as_json(self.at[place])}
+            for label, place in [("a", "stage"), ("b", "other stage")]
+        ]
 
     def submit(self):
         self.write("p.jsonl", "".join(json.dumps(task) + "\n" for task in self.tasks()))
@@ -178,8 +252,13 @@ class HttpTask(Way):
     places = {"body": "json", "options": "query"}
 
     def submit(self):
-        pairs = [(QUERY_PARAMETERS[option], text.replace(":", "=") if option == "limit" else taskfields.argument(option, text))
-                 for option, text in self.at["options"]]
+        pairs = [
+            (
+                QUERY_PARAMETERS[option],
+                text.replace(":", "=") if option == "limit" else taskfields.argument(option, text),
+            )
+            for option, text in self.at["options"]
+        ]
         query = urllib.parse.urlencode(pairs, quote_via=urllib.parse.quote)
         body = {"argv": ["true"], **as_json(self.at["body"])}
         return self.interfaces.http(self.trial, "POST", "/queues/default/tasks?" + query, body)["id"]
@@ -229,6 +308,7 @@ class CronSet(Way):
 
 class CronSetFile(Pipeline, CronSet):
     """The file is edited and set again. Nothing of its earlier version remains."""
+
     places = {**Pipeline.places, "earlier top": "yaml", "later options": "options"}
 
     def submit(self):
@@ -251,7 +331,9 @@ class CronApply(Way):
 
     def submit(self):
         schedule = {"at": NEVER, **as_yaml(self.at["schedule"]), **self.work()}
-        write_yaml(self.trial.directory / "s.yaml", {**as_yaml(self.at["defaults"]), "schedules": {self.schedule: schedule}})
+        write_yaml(
+            self.trial.directory / "s.yaml", {**as_yaml(self.at["defaults"]), "schedules": {self.schedule: schedule}}
+        )
         self.zkq("cron", "apply", "s.yaml")
         return self.run_schedule()
 
@@ -289,11 +371,30 @@ class CronExport(CronApplyFile):
         return super().run_schedule()
 
 
-WAYS = {way.__name__: way for way in [Options, Pipeline, Array, YamlTask, JsonLines, HttpTask, HttpJob, PythonTask, PythonGraph,
-                                      CronSet, CronSetFile, CronApply, CronApplyStages, CronApplyFile, CronExport]}
+WAYS = {
+    way.__name__: way
+    for way in [
+        Options,
+        Pipeline,
+        Array,
+        YamlTask,
+        JsonLines,
+        HttpTask,
+        HttpJob,
+        PythonTask,
+        PythonGraph,
+        CronSet,
+        CronSetFile,
+        CronApply,
+        CronApplyStages,
+        CronApplyFile,
+        CronExport,
+    ]
+}
 
 
 # ---- the cases ----
+
 
 def draw_settings(draw, way, place, candidates):
     settings, allowed = [], [one for one in candidates if way.allows(place, one)]
@@ -312,8 +413,12 @@ def draw_case(draw):
     options = [option for group in draw(st.lists(st.sampled_from(GROUPS), min_size=1, max_size=4)) for option in group]
     # --here also sets the directory.
     here = way.has_options and "chdir" not in options and draw(st.integers(0, 5)) == 5
-    candidates = [(option, text) for option in options for text in [*SAMPLES[option], None]
-                  if not (here and (option, text) == ("env", None))]
+    candidates = [
+        (option, text)
+        for option in options
+        for text in [*SAMPLES[option], None]
+        if not (here and (option, text) == ("env", None))
+    ]
     places = {place: draw_settings(draw, way, place, candidates) for place in way.places}
     retries = []
     # A retry has no start conditions.
@@ -327,12 +432,19 @@ def draw_case(draw):
 def truth_table(expression):
     """Returns the sets of labels that satisfy an expression of --where."""
     code = compile(expression.replace("&&", " and ").replace("||", " or "), "where", "eval")
-    return ["".join(itertools.compress("abcd", values)) for values in itertools.product((0, 1), repeat=4)
-            if eval(code, dict(zip("abcd", values)))]
+    return [
+        "".join(itertools.compress("abcd", values))
+        for values in itertools.product((0, 1), repeat=4)
+        if eval(code, dict(zip("abcd", values)))
+    ]
 
 
 def comparable(task):
-    task = {key: sorted(value) if isinstance(value, list) else value for key, value in task.items() if key not in NOT_COMPARED}
+    task = {
+        key: sorted(value) if isinstance(value, list) else value
+        for key, value in task.items()
+        if key not in NOT_COMPARED
+    }
     # A job also waits for the tasks whose files its members receive.
     task["after"] = [one for one in task.get("after", []) if one != taskfields.argument("receive", "@fifth")]
     if "where" in task:
@@ -363,15 +475,24 @@ class Comparison:
 
     def references(self):
         """Returns the reference for the task, or those for the job and its members."""
+
         def select(layers, of_job):
-            return [layer._replace(settings=[one for one in layer.settings if (one[0] in OF_JOB) == of_job]) for layer in layers]
+            return [
+                layer._replace(settings=[one for one in layer.settings if (one[0] in OF_JOB) == of_job])
+                for layer in layers
+            ]
 
         way, common, corrections = self.way, self.way.layers(), self.corrections
         if not way.is_job:
             return [self.preview(combine(common + corrections), way.here)]
         job = self.preview(combine(select(common + corrections, True)), [])
-        return [job, *(self.preview(combine(select(common, False) + own + select(corrections, False)), way.here)
-                       for own in way.stages())]
+        return [
+            job,
+            *(
+                self.preview(combine(select(common, False) + own + select(corrections, False)), way.here)
+                for own in way.stages()
+            ),
+        ]
 
     def compare(self, references):
         items = self.interfaces.get(self.id)
@@ -383,8 +504,10 @@ class Comparison:
             keys = JOB_KEYS if self.way.is_job and number == 0 else actual.keys() | expected.keys()
             for key in sorted(keys - self.not_compared - ({"name"} - expected.keys())):
                 if actual.get(key) != expected.get(key):
-                    raise Wrong("%s differs from the reference%s" % (key, " after a retry" if self.corrections else ""),
-                                "%s has %r instead of %r" % (item["id"], actual.get(key), expected.get(key)))
+                    raise Wrong(
+                        "%s differs from the reference%s" % (key, " after a retry" if self.corrections else ""),
+                        "%s has %r instead of %r" % (item["id"], actual.get(key), expected.get(key)),
+                    )
 
     def check(self, submit):
         """Returns whether the submission was accepted."""
@@ -411,14 +534,16 @@ class Comparison:
         self.trial.refused("an image for a task with the variables of --here; continued with --reread, or with PATH")
         if not self.way.is_schedule:
             return self.request_retry("zkq --reread", settings)
-        self.not_compared.add("env")    # a retry that gives PATH keeps all variables, unlike the reference
+        self.not_compared.add("env")  # a retry that gives PATH keeps all variables, unlike the reference
         return self.request_retry(interface, [*settings, ("env", "PATH=/usr/bin:/bin")])
 
     def request_retry(self, interface, settings):
         if interface == "python":
             return self.interfaces.python(self.trial, self.client.task(self.id).retry, **as_json(settings)).id
         if interface == "http":
-            reply = self.interfaces.http(self.trial, "POST", "/tasks/%s/retry" % self.id, {"changes": as_json(settings)})
+            reply = self.interfaces.http(
+                self.trial, "POST", "/tasks/%s/retry" % self.id, {"changes": as_json(settings)}
+            )
             return reply.get("items", [reply])[0]["retried_as"]
         return zkq(self.trial, "retry", *interface.split()[1:], *as_options(settings), self.id)
 
@@ -428,6 +553,7 @@ class Comparison:
 
     def add_correction(self, settings, interface):
         """In a definition that is read again, a correction that has been displaced removes only its own field."""
+
         def withdraw(old):
             return (old[0], None) if any(taskfields.contradict(new, old) for new in settings) else old
 
@@ -443,7 +569,9 @@ class Comparison:
             if has_origin:
                 self.way.at = {**self.way.at, "options": options.settings}
         if rereads:
-            self.corrections = [layer._replace(settings=list(map(withdraw, layer.settings))) for layer in self.corrections]
+            self.corrections = [
+                layer._replace(settings=list(map(withdraw, layer.settings))) for layer in self.corrections
+            ]
         self.corrections.append(Layer(settings, is_correction=True))
 
     def run(self):
@@ -478,6 +606,7 @@ class Definitions(unittest.TestCase):
         defaults = taskfields.defaults_of_header()
         self.assertEqual(defaults["umask"], "022")
         with Cluster() as cluster:
+
             def store(*options):
                 done = cluster.zkq("submit", "--dry-run", *options, "true")
                 self.assertEqual(done.returncode, 0, done.stderr)
@@ -489,37 +618,66 @@ class Definitions(unittest.TestCase):
 
     @randomized.needs_hypothesis
     def test_fields_mean_the_same_in_every_place(self):
-        with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster, with_worker=False)) as interfaces:
+        with Cluster() as cluster, contextlib.closing(
+            taskfields.start_cluster(cluster, with_worker=False)
+        ) as interfaces:
             self.create_dependencies(interfaces.client)
-            randomized.check(cluster, st.composite(draw_case)(),
-                             lambda trial, case: Comparison(interfaces, trial, case).run(), cases=70, all_cases=2000)
+            randomized.check(
+                cluster,
+                st.composite(draw_case)(),
+                lambda trial, case: Comparison(interfaces, trial, case).run(),
+                cases=70,
+                all_cases=2000,
+            )
 
     def test_rare_combinations(self):
         """Few random cases add an image to --here, turn a task with retries into a service, or have [] in a schedule
         and the same restriction in its script."""
-        with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster, with_worker=False)) as interfaces:
+        with Cluster() as cluster, contextlib.closing(
+            taskfields.start_cluster(cluster, with_worker=False)
+        ) as interfaces:
             for number, way in enumerate(["Options", "Pipeline", "CronSet"]):
-                case = {"way": way, "here": True, "places": dict.fromkeys(WAYS[way].places, []),
-                        "retries": [("zkq", [("image", "debian:12")])]}
+                case = {
+                    "way": way,
+                    "here": True,
+                    "places": dict.fromkeys(WAYS[way].places, []),
+                    "retries": [("zkq", [("image", "debian:12")])],
+                }
                 Comparison(interfaces, randomized.Trial(cluster, number), case).run()
             for number, rule in enumerate([("retry-delay", "10s"), ("retry-max-delay", "2h")], 100):
-                case = {"way": "Options", "here": False, "places": {"options": [rule, ("retries", "3")], "script": []},
-                        "retries": [("zkq", [("restart", "always")])]}
+                case = {
+                    "way": "Options",
+                    "here": False,
+                    "places": {"options": [rule, ("retries", "3")], "script": []},
+                    "retries": [("zkq", [("restart", "always")])],
+                }
                 Comparison(interfaces, randomized.Trial(cluster, number), case).run()
             places = {"defaults": [("not-on", "w8")], "script": [("not-on", "w9")], "schedule": [("not-on", None)]}
             case = {"way": "CronApply", "here": False, "places": places, "retries": []}
             Comparison(interfaces, randomized.Trial(cluster, 9), case).run()
             # The second retry displaces the mode of the first, which has replaced that of the file.
-            case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "stage": [("non-exclusive", "")]},
-                    "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("retries", "3")])]}
+            case = {
+                "way": "Pipeline",
+                "here": False,
+                "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "stage": [("non-exclusive", "")]},
+                "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("retries", "3")])],
+            }
             Comparison(interfaces, randomized.Trial(cluster, 10), case).run()
             # The file's field applies again once the correction that contradicted it is gone.
-            case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "top": [("preemptible", "")]},
-                    "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("on-lost", "requeue")])]}
+            case = {
+                "way": "Pipeline",
+                "here": False,
+                "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "top": [("preemptible", "")]},
+                "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("on-lost", "requeue")])],
+            }
             Comparison(interfaces, randomized.Trial(cluster, 12), case).run()
             # A default equals an absent field, so it contradicts nothing.
-            case = {"way": "Options", "here": False, "places": {"options": [], "script": [("retries", "0")]},
-                    "retries": [("http", [("retries", "0")]), ("zkq --reread", [("restart", "always")])]}
+            case = {
+                "way": "Options",
+                "here": False,
+                "places": {"options": [], "script": [("retries", "0")]},
+                "retries": [("http", [("retries", "0")]), ("zkq --reread", [("restart", "always")])],
+            }
             Comparison(interfaces, randomized.Trial(cluster, 11), case).run()
 
     @staticmethod

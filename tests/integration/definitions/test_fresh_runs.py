@@ -17,8 +17,18 @@ import shlex
 import unittest
 
 from definitions import localinputs, taskfields
-from definitions.taskfields import (SAMPLES, Layer, Refusal, as_directives, as_json, as_options, as_yaml, combine,
-                                    write_yaml, zkq)
+from definitions.taskfields import (
+    SAMPLES,
+    Layer,
+    Refusal,
+    as_directives,
+    as_json,
+    as_options,
+    as_yaml,
+    combine,
+    write_yaml,
+    zkq,
+)
 from harness import randomized
 from harness.randomized import Wrong, strategies as st
 from harness.stories import Cluster
@@ -46,16 +56,25 @@ CHANGE_RESULTS = {"chdir", "env", "env-file", "image", "secret", "stderr", "stdi
 # The stages set "return" and their dependencies themselves. The others would keep the job from ending, or send mail.
 NOT_GENERATED = {"return", *taskfields.OF_START, "restart", "notify"}
 # A failure of the script is never retried automatically.
-PREREQUISITES = {"retries": ("no-retry-on", str(taskfields.DATA_ERROR)), **dict.fromkeys(taskfields.RETRY_RULES, ("retries", "3"))}
+PREREQUISITES = {
+    "retries": ("no-retry-on", str(taskfields.DATA_ERROR)),
+    **dict.fromkeys(taskfields.RETRY_RULES, ("retries", "3")),
+}
 SENT = ["one.dat", "two.dat", "data"]
 LABELS = "abcd"
-DEPENDENCIES = {"receive": ["receive"], "after": ["after"], "after-any": ["after-any"], "receive-each": ["receive-each"],
-                "receive-any": ["receive", "after-any"]}
+DEPENDENCIES = {
+    "receive": ["receive"],
+    "after": ["after"],
+    "after-any": ["after-any"],
+    "receive-each": ["receive-each"],
+    "receive-any": ["receive", "after-any"],
+}
 # Two such variables, or three such items, make a definition larger than 64 KiB.
 LONG_VALUE, LONG_ITEM = (random.Random(1).randbytes(size // 2).hex() for size in (34000, 24000))
 
 
 # ---- the project ----
+
 
 class Project:
     """The definition of a job, and the local files that it uses."""
@@ -65,22 +84,28 @@ class Project:
         self.stages = dict(zip(LABELS, copy.deepcopy(case["stages"])))
         self.settings = {"top": case["top"], "options": case["options"]}
         self.sent = copy.deepcopy(case["sent"])
-        self.versions = collections.Counter()   # of each file, and of each stage's command
+        self.versions = collections.Counter()  # of each file, and of each stage's command
 
     def indexes(self, label):
         count = self.stages[label]["count"]
         return range(1, count + 1) if self.stages[label]["items"] else [0]
 
     def members(self, labels=None):
-        return ["%s.%d" % (label, index) for label in self.stages if labels is None or label in labels
-                for index in self.indexes(label)]
+        return [
+            "%s.%d" % (label, index)
+            for label in self.stages
+            if labels is None or label in labels
+            for index in self.indexes(label)
+        ]
 
     def items(self, label):
         """Returns the items of a stage that has a list of them."""
         if self.stages[label]["items"] == "files":
             return ["items/%s%d.dat" % (label, index) for index in self.indexes(label)]
         prefix = LONG_ITEM if self.large == "items" else "item"
-        return ["%s-%d.%d" % (prefix, index, self.versions["item %s.%d" % (label, index)]) for index in self.indexes(label)]
+        return [
+            "%s-%d.%d" % (prefix, index, self.versions["item %s.%d" % (label, index)]) for index in self.indexes(label)
+        ]
 
     def script(self, label):
         """Returns the name of the script of a stage, or None if it has a shell text."""
@@ -97,7 +122,9 @@ class Project:
         """Returns {option: labels}."""
         found = {}
         for other, kind in self.stages[label]["needs"].items():
-            if kind == "receive-each" and (self.indexes(label) != self.indexes(other) or not self.stages[label]["items"]):
+            if kind == "receive-each" and (
+                self.indexes(label) != self.indexes(other) or not self.stages[label]["items"]
+            ):
                 kind = "receive"
             if self.stages[label]["final"]:
                 kind = "receive" if kind.startswith("receive") else "after-any"
@@ -135,16 +162,23 @@ class Project:
         files = {*self.all_sent(label), self.script(label) or "command " + label}
         files.add({"files": "items/%s%s.dat" % (label, index), "list": "item " + member}.get(stage["items"], ""))
         fields = as_json(sorted(set(settings) - {("umask", "022")}))
-        return (fields, {name: self.versions[name] for name in files}, self.directives(label), stage["word"],
-                stage["returns"], self.dependencies(label))
+        return (
+            fields,
+            {name: self.versions[name] for name in files},
+            self.directives(label),
+            stage["word"],
+            stage["returns"],
+            self.dependencies(label),
+        )
 
     def corrected(self, corrections):
         """Returns the project in which the options of the retries are written down."""
         project = copy.deepcopy(self)
         project.settings["options"] = combine([Layer(self.settings["options"]), *corrections])
         for stage in project.stages.values():
-            stage["settings"] = [one for one in combine([Layer(stage["settings"]), *corrections])
-                                 if one[0] not in taskfields.OF_JOB]
+            stage["settings"] = [
+                one for one in combine([Layer(stage["settings"]), *corrections]) if one[0] not in taskfields.OF_JOB
+            ]
         for settings in project.settings["options"], *(stage["settings"] for stage in project.stages.values()):
             files = [one for one in settings if one[0] == "env-file"]
             settings[:] = [one for one in settings if one not in files]
@@ -156,7 +190,7 @@ class Project:
         if kind == "top":
             self.settings["top"] = value
         elif kind == "count" and self.way == "Command" and stage["items"] == "array":
-            pass    # the range is an option of the submission, so no file has it and no edit can change it
+            pass  # the range is an option of the submission, so no file has it and no edit can change it
         elif kind in ("settings", "directives", "word", "returns", "sent", "needs", "count"):
             stage[kind] = value
         elif kind == "file":
@@ -176,8 +210,11 @@ class Project:
 
     def files(self, directory):
         """Returns the contents of the local files."""
-        files = {**taskfields.FILES, **{name: "%d\n" % self.versions[name] for name in SENT[:2]},
-                 "data/rows.dat": "%d\n" % self.versions["data"]}
+        files = {
+            **taskfields.FILES,
+            **{name: "%d\n" % self.versions[name] for name in SENT[:2]},
+            "data/rows.dat": "%d\n" % self.versions["data"],
+        }
         for label, stage in self.stages.items():
             if self.script(label):
                 files[self.script(label)] = self.text(label, directory)
@@ -206,11 +243,13 @@ class Project:
 
 # ---- the ways to submit and correct a project ----
 
+
 class Way:
     """submit() returns the id of a job. correction() makes the present project available to a retry."""
-    interfaces = ["zkq"]            # those that can retry with a new definition
-    reread_options = ["reread"]     # the options of zkq retry that read it
-    has_origin = True               # zkq retry can read its local files again
+
+    interfaces = ["zkq"]  # those that can retry with a new definition
+    reread_options = ["reread"]  # the options of zkq retry that read it
+    has_origin = True  # zkq retry can read its local files again
 
     def __init__(self, trial, interfaces):
         self.trial, self.api, self.time = trial, interfaces, 1700000000
@@ -240,14 +279,26 @@ class Way:
 
 class Command(Way):
     """A task or an array without a file."""
+
     reread_options = ["reread", "reread", "script=a.sh", "send=two.dat"]
 
     def submit(self, project):
         stage = project.stages["a"]
-        items = {None: [], "array": ["--array=1-%d" % stage["count"]], "list": ["--each=a.list"],
-                 "files": ["--each=a.list", "--send={}"]}[stage["items"]]
-        return zkq(self.trial, "submit", *self.options(project), *items,
-                   *("--return=" + pattern for pattern in project.returns("a")), "./a.sh", *project.arguments("a"))
+        items = {
+            None: [],
+            "array": ["--array=1-%d" % stage["count"]],
+            "list": ["--each=a.list"],
+            "files": ["--each=a.list", "--send={}"],
+        }[stage["items"]]
+        return zkq(
+            self.trial,
+            "submit",
+            *self.options(project),
+            *items,
+            *("--return=" + pattern for pattern in project.returns("a")),
+            "./a.sh",
+            *project.arguments("a"),
+        )
 
 
 class Pipeline(Way):
@@ -279,7 +330,7 @@ class CronSet(Pipeline):
 
     def submit(self, project):
         if self.name:
-            return super().submit(project)      # the reference needs no schedule
+            return super().submit(project)  # the reference needs no schedule
         self.name = "s%d" % self.trial.number
         self.set_schedule(project, "--at=" + taskfields.NEVER, *self.options(project))
         return self.api.client.call("schedule.run", name=self.name, queue="default")["id"]
@@ -352,17 +403,19 @@ WAYS = {way.__name__: way for way in [Pipeline, Command, CronSet, CronApply, Htt
 
 # ---- the cases ----
 
+
 class Generator:
     def __init__(self, draw):
         self.draw = draw
         self.way = self.one_of(["Pipeline", *WAYS])
-        self.has_files = self.way not in ("Http", "Python")    # a pipeline file, #ZKQ lines and lists of items
-        self.labels = LABELS[:1 if self.way == "Command" else self.one_of([2, 3, 2, 3, 4, 1])]
+        self.has_files = self.way not in ("Http", "Python")  # a pipeline file, #ZKQ lines and lists of items
+        self.labels = LABELS[: 1 if self.way == "Command" else self.one_of([2, 3, 2, 3, 4, 1])]
         # Few fields, so that an edit often meets a field that is set.
         options = sorted(SAMPLES.keys() - NOT_GENERATED)
         options = ["env", self.one_of(sorted(CHANGE_RESULTS)), self.one_of(options), self.one_of(options)]
-        self.candidates = [(option, text) for option in options for text in SAMPLES[option]
-                           if (option, text) != ("no-retry-on", "4")]
+        self.candidates = [
+            (option, text) for option in options for text in SAMPLES[option] if (option, text) != ("no-retry-on", "4")
+        ]
 
     def one_of(self, values):
         return self.draw(st.sampled_from(list(values)))
@@ -383,7 +436,7 @@ class Generator:
 
     def value(self, kind, label):
         """Draws the value of a part of a stage, or the argument of an edit."""
-        earlier = self.labels[:self.labels.index(label)]
+        earlier = self.labels[: self.labels.index(label)]
         return {
             "top": lambda: self.settings(["mutex"]),
             "settings": lambda: self.settings() if self.way != "Command" else [],
@@ -391,15 +444,21 @@ class Generator:
             "word": lambda: self.one_of(["x", "y"]),
             "returns": lambda: self.one_of([[".out"], [".out", ".more"]]),
             "sent": lambda: self.some_of(SENT[1:], 1) if self.way != "Command" else [],
-            "needs": lambda: {other: self.one_of(DEPENDENCIES) for other in earlier
-                              if self.one_of([True, True, False] if other == earlier[-1] else [False, True])},
+            "needs": lambda: {
+                other: self.one_of(DEPENDENCIES)
+                for other in earlier
+                if self.one_of([True, True, False] if other == earlier[-1] else [False, True])
+            },
             "count": lambda: self.one_of([2, 2, 3]),
             "file": lambda: self.one_of(SENT),
             "item": lambda: self.one_of([1, 2]),
         }.get(kind, lambda: None)()
 
     def stage(self, label, large):
-        stage = {kind: self.value(kind, label) for kind in ("settings", "directives", "word", "returns", "sent", "needs", "count")}
+        stage = {
+            kind: self.value(kind, label)
+            for kind in ("settings", "directives", "word", "returns", "sent", "needs", "count")
+        }
         stage["command"] = "own" if self.way == "Command" else self.one_of(["shared", "own", "shell"])
         stage["items"] = self.one_of([None, "array", None, "list", None] + ["files"] * self.has_files)
         stage["final"] = label == self.labels[-1] != "a" and self.one_of([False] * 5 + [True])
@@ -452,12 +511,12 @@ class Comparison:
         self.api, self.trial, self.case = interfaces, trial, case
         self.way = WAYS[case["way"]](trial, interfaces)
         self.local = Project(case)
-        self.submitted = copy.deepcopy(self.local)      # the definition of the latest job
-        self.corrections = []                           # the options of each retry
-        self.results = {}                               # for each member that has succeeded, its latest execution
-        self.ran_as, self.kept_as = {}, {}              # the signature with which it ran, and for which it was kept
-        self.unasked = set()                            # changed members that a retry has kept without asking
-        self.messages = ""                              # the standard error of the latest retry
+        self.submitted = copy.deepcopy(self.local)  # the definition of the latest job
+        self.corrections = []  # the options of each retry
+        self.results = {}  # for each member that has succeeded, its latest execution
+        self.ran_as, self.kept_as = {}, {}  # the signature with which it ran, and for which it was kept
+        self.unasked = set()  # changed members that a retry has kept without asking
+        self.messages = ""  # the standard error of the latest retry
         self.ledger_size, self.id, self.state, self.latest = 0, None, None, []
 
     def set_failures(self, failing):
@@ -472,7 +531,7 @@ class Comparison:
         """Returns the state of a job and its executions."""
         result = self.api.wait(job_id)
         ledger = self.trial.directory / "ledger"
-        lines = ledger.read_text().splitlines()[self.ledger_size:] if ledger.exists() else []
+        lines = ledger.read_text().splitlines()[self.ledger_size :] if ledger.exists() else []
         executions = [Execution(*line.split(";"), self.ledger_size + number) for number, line in enumerate(lines)]
         self.ledger_size += len(lines)
         self.trial.transcript += ["%s is %s" % (job_id, result["state"]), *("    " + line for line in lines)]
@@ -518,8 +577,12 @@ class Comparison:
             return self.run_command(["retry", *words, *as_options(settings), self.id])
         if interface == "python":
             parameters = {"from_stage" if name == "from" else name: value for name, value in parameters.items()}
-            return self.api.python(self.trial, self.api.client.task(self.id).retry, **parameters, **as_json(settings)).id
-        reply = self.api.http(self.trial, "POST", "/tasks/%s/retry" % self.id, {**parameters, "changes": as_json(settings)})
+            return self.api.python(
+                self.trial, self.api.client.task(self.id).retry, **parameters, **as_json(settings)
+            ).id
+        reply = self.api.http(
+            self.trial, "POST", "/tasks/%s/retry" % self.id, {**parameters, "changes": as_json(settings)}
+        )
         return reply.get("items", [reply])[0]["retried_as"]
 
     def follow(self, message, keeps, changed):
@@ -566,8 +629,13 @@ class Comparison:
             self.trial.note("retry after success")
 
         members = self.submitted.members()
-        may_run = self.with_dependents([one for one in members if one not in self.results or stage_of(one) == start
-                                        or self.submitted.stages[stage_of(one)]["final"]])
+        may_run = self.with_dependents(
+            [
+                one
+                for one in members
+                if one not in self.results or stage_of(one) == start or self.submitted.stages[stage_of(one)]["final"]
+            ]
+        )
         changed = {one for one in members if one not in may_run and self.ran_as[one] != self.signature(one)}
         try:
             job_id = self.request(interface, parameters, step["options"])
@@ -617,20 +685,27 @@ class Comparison:
         for member, result in self.results.items():
             received = dict(word.split("=") for word in result.received.split())
             if member not in self.kept_as:
-                if result.seen != fresh[member].seen or received.keys() != {
-                        word.partition("=")[0] for word in fresh[member].received.split()} and not self.kept_as:
+                if (
+                    result.seen != fresh[member].seen
+                    or received.keys() != {word.partition("=")[0] for word in fresh[member].received.split()}
+                    and not self.kept_as
+                ):
                     raise Wrong("done with another result than a fresh run", result, fresh[member])
             if result in self.latest and result.reserved != fresh[member].reserved:
                 raise Wrong("a member had other resources than in a fresh run", result, fresh[member])
             awaited = self.submitted.awaited(stage_of(member))
             # A result that the user has kept may come from a stage that its new definition does not wait for.
             sources = {name.rpartition(".")[0]: writer for name, writer in received.items()}
-            if any(self.results[source].id != writer for source, writer in sources.items()
-                   if member not in self.kept_as or stage_of(source) in awaited):
+            if any(
+                self.results[source].id != writer
+                for source, writer in sources.items()
+                if member not in self.kept_as or stage_of(source) in awaited
+            ):
                 raise Wrong("done with a result that was made from outdated files", result)
             awaited -= set(self.submitted.dependencies(stage_of(member)).get("receive-each", []))
-            if member not in self.kept_as and any(self.results[one].position > result.position
-                                                  for one in self.submitted.members(awaited)):
+            if member not in self.kept_as and any(
+                self.results[one].position > result.position for one in self.submitted.members(awaited)
+            ):
                 raise Wrong("done with a result that is older than a stage that it waits for", result)
         if self.unasked:
             raise Wrong("results of another definition were kept unasked", sorted(self.unasked))
@@ -677,11 +752,36 @@ def run_case(interfaces, trial, case):
 class FreshRuns(unittest.TestCase):
     def test_plain_retry_of_a_large_scheduled_job(self):
         """Few random cases have this combination."""
-        stage = {"command": "shared", "count": 2, "directives": [], "final": False, "items": None, "needs": {},
-                 "returns": [".out"], "sent": [], "settings": [], "word": "x"}
-        step = {"edits": [], "failing": [0], "from": "a", "interface": "zkq", "keeps": False, "options": [], "rereads": False}
-        case = {"way": "CronSet", "large": "variables", "top": [], "options": [], "sent": {"top": [], "options": []},
-                "stages": [stage, {**stage, "needs": {"a": "receive"}}], "steps": [step]}
+        stage = {
+            "command": "shared",
+            "count": 2,
+            "directives": [],
+            "final": False,
+            "items": None,
+            "needs": {},
+            "returns": [".out"],
+            "sent": [],
+            "settings": [],
+            "word": "x",
+        }
+        step = {
+            "edits": [],
+            "failing": [0],
+            "from": "a",
+            "interface": "zkq",
+            "keeps": False,
+            "options": [],
+            "rereads": False,
+        }
+        case = {
+            "way": "CronSet",
+            "large": "variables",
+            "top": [],
+            "options": [],
+            "sent": {"top": [], "options": []},
+            "stages": [stage, {**stage, "needs": {"a": "receive"}}],
+            "steps": [step],
+        }
         with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster)) as interfaces:
             Comparison(interfaces, randomized.Trial(cluster, 0), case).run()
 
@@ -693,5 +793,10 @@ class FreshRuns(unittest.TestCase):
             SAMPLES["chdir"] = taskfields.texts("cwd", cluster.folder + "/first", cluster.folder + "/second")
             for key in "stdout", "stderr":
                 SAMPLES[key] = taskfields.texts(key, cluster.folder + "/first/{id}", cluster.folder + "/second/{id}")
-            randomized.check(cluster, st.composite(draw_case)(),
-                             lambda trial, case: run_case(interfaces, trial, case), cases=30, all_cases=800)
+            randomized.check(
+                cluster,
+                st.composite(draw_case)(),
+                lambda trial, case: run_case(interfaces, trial, case),
+                cases=30,
+                all_cases=800,
+            )

@@ -59,8 +59,17 @@ BINARY = random.Random(1).randbytes(20000)
 # Stands in for a container runtime.
 IMAGE_COMMAND = '#!/bin/sh\nexport IMAGE="$1"\nshift\nexec "$@"\n'
 # The command-line option for each field of zkq-task(5) that the features use.
-OPTION_NAMES = {"array": "array", "image": "image", "limits": "limit", "name": "name", "on_end": "on-end", "return": "return",
-                "secrets": "secret", "stdout": "stdout", "time_limit": "time-limit"}
+OPTION_NAMES = {
+    "array": "array",
+    "image": "image",
+    "limits": "limit",
+    "name": "name",
+    "on_end": "on-end",
+    "return": "return",
+    "secrets": "secret",
+    "stdout": "stdout",
+    "time_limit": "time-limit",
+}
 
 
 class Refused(Exception):
@@ -69,20 +78,22 @@ class Refused(Exception):
 
 @dataclasses.dataclass
 class Outcome:
-    runs: list          # the tasks or attempts that ran the command, in order, as in "zkq show --json"
-    hook_events: list   # [id, state] for each time that a hook must have run
+    runs: list  # the tasks or attempts that ran the command, in order, as in "zkq show --json"
+    hook_events: list  # [id, state] for each time that a hook must have run
 
 
 # ---- the ways to run a task ----
+
 
 class Way:
     """Runs the task of one cell: prepare(), start() and finish(), in this order.
 
     The task is described by fields of zkq-task(5), and by the files in the client's directory."""
+
     workers = 1
-    many_tasks = False      # several tasks run the command, so each needs its own output file
-    earlier_output = None   # what an earlier, failed task has written
-    prologue = ""           # shell commands that precede those of the feature
+    many_tasks = False  # several tasks run the command, so each needs its own output file
+    earlier_output = None  # what an earlier, failed task has written
+    prologue = ""  # shell commands that precede those of the feature
 
     def __init__(self, cluster, name, shared):
         """name is the name of the tasks; shared is the result of connect()."""
@@ -133,8 +144,14 @@ class Way:
             (self.directory / name).write_text("#!/bin/sh\necho changed after the submission\n")
 
     def spawn(self, *arguments):
-        return subprocess.Popen(self.cluster.program("zkq") + list(arguments), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                stderr=subprocess.PIPE, env=self.cluster.environment, cwd=self.directory)
+        return subprocess.Popen(
+            self.cluster.program("zkq") + list(arguments),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=self.cluster.environment,
+            cwd=self.directory,
+        )
 
     def zkq(self, *arguments, code=0):
         """Returns the standard output of a command that must exit with code."""
@@ -153,7 +170,9 @@ class Way:
                 value = ["%s:%d" % pair for pair in value.items()]
             elif isinstance(value, float):
                 value = "%dms" % (value * 1000)
-            options += ["--%s=%s" % (OPTION_NAMES[field], one) for one in (value if isinstance(value, list) else [value])]
+            options += [
+                "--%s=%s" % (OPTION_NAMES[field], one) for one in (value if isinstance(value, list) else [value])
+            ]
         return [*options, "--", *self.argv]
 
     def tasks(self, *selector):
@@ -168,6 +187,7 @@ class Way:
 
 class Single(Way):
     """zkq run, which prints the output and downloads the files by itself."""
+
     options, run_count = [], 1
 
     def start(self):
@@ -196,6 +216,7 @@ class Array(Single):
 
 class Stage(Single):
     """The second line of --file, which waits for the first."""
+
     run_count = 2
 
     def arguments(self):
@@ -210,7 +231,12 @@ class Stage(Single):
 
 
 class Rolling(Single):
-    options, run_count, many_tasks, workers = ["--all-workers", "--rolling=1", "--max-fails=1", "--keep-order"], 2, True, 2
+    options, run_count, many_tasks, workers = (
+        ["--all-workers", "--rolling=1", "--max-fails=1", "--keep-order"],
+        2,
+        True,
+        2,
+    )
 
     def output(self, runs):
         lines = [line.split(b"\t", 1) for line in self.printed.splitlines(keepends=True)]
@@ -220,6 +246,7 @@ class Rolling(Single):
 
 class Schedule(Way):
     """At least two scheduled runs."""
+
     many_tasks, options = True, []
 
     def start(self):
@@ -232,7 +259,9 @@ class Schedule(Way):
         self.cluster.wait(lambda: len(self.scheduled()) >= 2, DEADLINE_S, "a second run")
         self.zkq("cron", "remove", self.name)
         outcomes = [self.ended(task_id) for task_id in self.scheduled()]
-        return Outcome([run for one in outcomes for run in one.runs], [event for one in outcomes for event in one.hook_events])
+        return Outcome(
+            [run for one in outcomes for run in one.runs], [event for one in outcomes for event in one.hook_events]
+        )
 
 
 class ScheduledJob(Schedule):
@@ -241,6 +270,7 @@ class ScheduledJob(Schedule):
 
 class Service(Way):
     """The first two attempts. Later ones only sleep."""
+
     prologue = 'test "$ZKQ_ATTEMPT" -le 2 || exec sleep 1000; '
 
     def start(self):
@@ -258,6 +288,7 @@ class Service(Way):
 
 class Retry(Way):
     """zkq retry, after the first task has failed and the local files have changed."""
+
     options, earlier_output = [], "not repaired\n"
 
     def prepare(self, commands, **options):
@@ -287,7 +318,9 @@ class Http(Way):
         return Web(cluster, "--allow-actions")
 
     def start(self):
-        task = dict(self.fields, **({"script": self.script, "args": self.argv[1:]} if self.script else {"argv": self.argv}))
+        task = dict(
+            self.fields, **({"script": self.script, "args": self.argv[1:]} if self.script else {"argv": self.argv})
+        )
         if self.send:
             task["files"] = {name: {"data_base64": base64.b64encode(data).decode()} for name, data in self.send.items()}
         self.id = self.shared.submit(task)["id"]
@@ -312,8 +345,11 @@ class Http(Way):
 class Python(Way):
     @staticmethod
     def connect(cluster, stack):
-        stack.enter_context(unittest.mock.patch.dict(
-            os.environ, cluster.environment, clear=True, ZKQ_LIBRARY=stories.OPTIONS.build + "/.libs/libzkq.so"))
+        stack.enter_context(
+            unittest.mock.patch.dict(
+                os.environ, cluster.environment, clear=True, ZKQ_LIBRARY=stories.OPTIONS.build + "/.libs/libzkq.so"
+            )
+        )
         stack.enter_context(unittest.mock.patch.object(sys, "path", [stories.OPTIONS.build + "/python", *sys.path]))
         return stack.enter_context(importlib.import_module("zkq").Client(timeout=DEADLINE_S))
 
@@ -347,6 +383,7 @@ class Inbox(Way):
 
 # ---- the features ----
 
+
 class Features:
     """Each public method is a column of the table."""
 
@@ -359,8 +396,10 @@ class Features:
         self._test.assertEqual(self._way.output(outcome.runs), output * len(outcome.runs))
 
     def script(self):
-        outcome = self._way.run('test "${0%/*}" -ef "$ZKQ_SCRATCH" && echo "a copy with $# arguments: $1, $2"',
-                                script_arguments=["a b", "$c"])
+        outcome = self._way.run(
+            'test "${0%/*}" -ef "$ZKQ_SCRATCH" && echo "a copy with $# arguments: $1, $2"',
+            script_arguments=["a b", "$c"],
+        )
         self._assert_done(outcome, b"a copy with 2 arguments: a b, $c\n")
 
     def send(self):
@@ -369,11 +408,16 @@ class Features:
         self._assert_done(outcome, hashlib.sha256(BINARY).hexdigest().encode() + b"  -\n")
 
     def returns(self):
-        outcome = self._way.run('cat %s/binary > "$ZKQ_ID.out"; touch unwanted' % self._cluster.folder, **{"return": ["*.out"]})
+        outcome = self._way.run(
+            'cat %s/binary > "$ZKQ_ID.out"; touch unwanted' % self._cluster.folder, **{"return": ["*.out"]}
+        )
         self._assert_done(outcome, b"")
         self._way.download(outcome.runs)
-        received = {path.name: path.read_bytes() for path in self._way.directory.iterdir() if path.suffix == ".out" or
-                    path.name == "unwanted"}
+        received = {
+            path.name: path.read_bytes()
+            for path in self._way.directory.iterdir()
+            if path.suffix == ".out" or path.name == "unwanted"
+        }
         self._test.assertEqual(received, {run["id"] + ".out": BINARY for run in outcome.runs})
 
     def secret(self):
@@ -406,8 +450,11 @@ class Features:
         way.zkq("submit", "--limit=db:1", "--shell", "touch {0}; while test -e {0}; do sleep 0.2; done".format(held))
         cluster.wait(held.exists, DEADLINE_S, "the other task runs")
         way.start()
-        cluster.wait(lambda: "Limit" in [task.get("reason_code") for task in way.tasks("--members", "--name=" + way.name)],
-                     DEADLINE_S, "the task waits for the limit")
+        cluster.wait(
+            lambda: "Limit" in [task.get("reason_code") for task in way.tasks("--members", "--name=" + way.name)],
+            DEADLINE_S,
+            "the task waits for the limit",
+        )
         held.unlink()
         self._assert_done(way.finish(), b"in turn\n")
 
@@ -418,6 +465,7 @@ class Features:
 
 
 # ---- the table ----
+
 
 def read_table():
     """Returns {way: {feature: "ok" or "refused"}}."""
@@ -435,8 +483,10 @@ class Matrix(unittest.TestCase):
         self.assertCountEqual(table, [way.__name__ for way in subclasses(Way)])
         for row in table.values():
             self.assertCountEqual(row, [name for name in vars(Features) if not name.startswith("_")])
-        self.assertEqual({(way, feature): cell for way, row in table.items() for feature, cell in row.items() if cell != "ok"},
-                         dict.fromkeys(REFUSALS, "refused"))
+        self.assertEqual(
+            {(way, feature): cell for way, row in table.items() for feature, cell in row.items() if cell != "ok"},
+            dict.fromkeys(REFUSALS, "refused"),
+        )
 
     def check_cell(self, way, expected):
         feature = getattr(Features(self, way), way.name)
@@ -456,7 +506,11 @@ class Matrix(unittest.TestCase):
         (folder / "binary").write_bytes(BINARY)
         cluster.dispatcher("d1")
         for number in range(1, workers + 1):
-            cluster.worker("w%d" % number, 32, extra=["--secrets=TOKEN=%s/token" % folder, "--image-command=%s/image-command" % folder])
+            cluster.worker(
+                "w%d" % number,
+                32,
+                extra=["--secrets=TOKEN=%s/token" % folder, "--image-command=%s/image-command" % folder],
+            )
         cluster.ready(workers, DEADLINE_S)
 
     def check_row(self, kind):
@@ -466,8 +520,11 @@ class Matrix(unittest.TestCase):
             shared = kind.connect(cluster, stack)
             with concurrent.futures.ThreadPoolExecutor(len(row)) as pool:
                 cells = {name: pool.submit(self.check_cell, kind(cluster, name, shared), row[name]) for name in row}
-            failures = ["%s with %s: %s" % (kind.__name__, name, "".join(traceback.format_exception(cell.exception())))
-                        for name, cell in cells.items() if cell.exception()]
+            failures = [
+                "%s with %s: %s" % (kind.__name__, name, "".join(traceback.format_exception(cell.exception())))
+                for name, cell in cells.items()
+                if cell.exception()
+            ]
             if failures:
                 self.fail("\n".join(failures))
             stored = b"".join(change.data or b"" for record in cluster.history() for change in record.ops)
@@ -475,4 +532,8 @@ class Matrix(unittest.TestCase):
 
 
 for each in subclasses(Way):
-    setattr(Matrix, "test_" + re.sub("(?<=.)([A-Z])", r"_\1", each.__name__).lower(), functools.partialmethod(Matrix.check_row, each))
+    setattr(
+        Matrix,
+        "test_" + re.sub("(?<=.)([A-Z])", r"_\1", each.__name__).lower(),
+        functools.partialmethod(Matrix.check_row, each),
+    )

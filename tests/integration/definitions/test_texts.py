@@ -48,8 +48,9 @@ class Undefined(Exception):
 
 def expand(text, variables, item, active=()):
     """variables maps each name to its text, and whether that is written in YAML."""
+
     def replace(match):
-        if match[0] == "$${}":      # the same as ${} in an option, which is no replacement string
+        if match[0] == "$${}":  # the same as ${} in an option, which is no replacement string
             return "${}"
         if match[0] in ("$$", "{}"):
             return "$" if match[0] == "$$" else "{}" if item is None else item
@@ -74,34 +75,43 @@ def draw_variable_case(draw):
 
     def value(place, name):
         if place in ("top", "stage"):
-            return text(names if is_careless else names[:names.index(name)])
+            return text(names if is_careless else names[: names.index(name)])
         return draw(st.sampled_from(LITERAL_VALUES))
 
     def variables(place):
         return {name: value(place, name) for name in "ABC" if place == "top" or draw(st.integers(0, 3)) == 3}
 
-    return {"way": draw(st.sampled_from(["submit", "cron set", "cron export", "retry"])),
-            "item": draw(st.none() | st.sampled_from(LITERAL_VALUES[:-1])),
-            "variables": {place: variables(place) for place in PLACES},
-            "sending": draw(st.lists(st.sampled_from(PLACES), max_size=3, unique=True)),
-            "file": text(names), "arguments": [text(names) for _ in range(draw(st.integers(0, 2)))]}
+    return {
+        "way": draw(st.sampled_from(["submit", "cron set", "cron export", "retry"])),
+        "item": draw(st.none() | st.sampled_from(LITERAL_VALUES[:-1])),
+        "variables": {place: variables(place) for place in PLACES},
+        "sending": draw(st.lists(st.sampled_from(PLACES), max_size=3, unique=True)),
+        "file": text(names),
+        "arguments": [text(names) for _ in range(draw(st.integers(0, 2)))],
+    }
 
 
 def submit_with_variables(interfaces, trial, case):
     """Returns the result of the job."""
+
     def fields(place):
         return {"env": case["variables"][place], **({"send": place + ".dat"} if place in case["sending"] else {})}
 
     def options(place):
-        return ["--env=%s=%s" % pair for pair in case["variables"][place].items()] + \
-            ["--send=%s.dat" % place] * (place in case["sending"])
+        return ["--env=%s=%s" % pair for pair in case["variables"][place].items()] + ["--send=%s.dat" % place] * (
+            place in case["sending"]
+        )
 
     for place in case["sending"]:
         (trial.directory / (place + ".dat")).touch()
     directives = "".join("#ZKQ %s\n" % shlex.quote(word) for word in options("script"))
     (trial.directory / "job.sh").write_text(RECORDER % (directives, trial.directory))
-    stage = {**fields("stage"), "command": ["./job.sh", "out" + case["file"], *case["arguments"], "{}"], "secret": "TOKEN",
-             "stdout": "%s/log%s" % (trial.directory, case["file"])}
+    stage = {
+        **fields("stage"),
+        "command": ["./job.sh", "out" + case["file"], *case["arguments"], "{}"],
+        "secret": "TOKEN",
+        "stdout": "%s/log%s" % (trial.directory, case["file"]),
+    }
     # What is written in a pattern is a pattern, unlike the value of a variable.
     if not re.search(r"[*\[\\]", case["file"]):
         stage["return"] = "out" + case["file"]
@@ -131,7 +141,7 @@ def compare_variables(interfaces, trial, case):
         result = submit_with_variables(interfaces, trial, case)
     except Refusal as refusal:
         raise Wrong("ordinary work was refused: " + taskfields.summarize(refusal)) from None
-    member, = interfaces.get(result["id"] + "[*]")
+    (member,) = interfaces.get(result["id"] + "[*]")
     try:
         texts = ["out" + case["file"], *case["arguments"], "{}", "$A", "$B", "$C"]
         expected = [expand(text, variables, item) for text in texts]
@@ -145,8 +155,10 @@ def compare_variables(interfaces, trial, case):
         raise Wrong("the task has not started", member)
     seen = (trial.directory / "seen").read_text().split("\0")[:-1]
     if seen != expected:
-        raise Wrong("the task got other %s" % ("files" if seen[:-1] == expected[:-1] else "arguments or variables"),
-                    "%r instead of %r" % (seen, expected))
+        raise Wrong(
+            "the task got other %s" % ("files" if seen[:-1] == expected[:-1] else "arguments or variables"),
+            "%r instead of %r" % (seen, expected),
+        )
     if result["state"] != "done":
         raise Wrong("the task has not returned its file", member)
     if [path.name for path in trial.directory.glob("log*")] != ["log" + expected[0].removeprefix("out")]:
@@ -155,20 +167,53 @@ def compare_variables(interfaces, trial, case):
 
 # ---- shell text ----
 
-COMMANDS = ["echo $((1 + 1))", "true | cat", "echo 'a|b'", "false || echo handled", "if false; then echo no; fi", "false && echo no",
-            "# a comment", "X='$A'; echo \"$X\" '$$'", "for n in 1 2; do echo $n; done | cat", "! true",
-            "false", "exit 0", "(exit 3)", "false | cat", "no_such_program 2>/dev/null | cat", "true | (exit 4) | cat",
-            "X=$(false)", "yes | head -n 1", "false; echo continued"]
+COMMANDS = [
+    "echo $((1 + 1))",
+    "true | cat",
+    "echo 'a|b'",
+    "false || echo handled",
+    "if false; then echo no; fi",
+    "false && echo no",
+    "# a comment",
+    "X='$A'; echo \"$X\" '$$'",
+    "for n in 1 2; do echo $n; done | cat",
+    "! true",
+    "false",
+    "exit 0",
+    "(exit 3)",
+    "false | cat",
+    "no_such_program 2>/dev/null | cat",
+    "true | (exit 4) | cat",
+    "X=$(false)",
+    "yes | head -n 1",
+    "false; echo continued",
+]
 INTERPRETERS = ["", "", "", "#!/bin/sh", "#!/bin/bash", "#!/usr/bin/env bash"]
-SHELL_WAYS = ["option", "array", "yaml", "yaml list", "json line", "python", "http", "cron set", "cron export", "retry", "commands"]
+SHELL_WAYS = [
+    "option",
+    "array",
+    "yaml",
+    "yaml list",
+    "json line",
+    "python",
+    "http",
+    "cron set",
+    "cron export",
+    "retry",
+    "commands",
+]
 
 
 def draw_shell_case(draw):
     way = draw(st.sampled_from(SHELL_WAYS))
     interpreter = "" if way in ("commands", "yaml list") else draw(st.sampled_from(INTERPRETERS))
     commands = COMMANDS + ["[[ a == a ]] && echo bash"] * ("bash" in interpreter) + ["set +e"] * (way != "yaml list")
-    return {"way": way, "interpreter": interpreter, "commands": draw(st.lists(st.sampled_from(commands), min_size=1, max_size=4)),
-            "separator": {"commands": "; ", "yaml list": "\n"}.get(way) or draw(st.sampled_from(["\n", "; "]))}
+    return {
+        "way": way,
+        "interpreter": interpreter,
+        "commands": draw(st.lists(st.sampled_from(commands), min_size=1, max_size=4)),
+        "separator": {"commands": "; ", "yaml list": "\n"}.get(way) or draw(st.sampled_from(["\n", "; "])),
+    }
 
 
 def submit_shell_text(interfaces, trial, way, text):
@@ -180,7 +225,9 @@ def submit_shell_text(interfaces, trial, way, text):
             taskfields.export_and_apply(interfaces, trial, name)
         return run_schedule(interfaces, name)
     if way.startswith("yaml"):
-        write_yaml(trial.directory / "p.yaml", {"stages": {"a": {"shell": text.split("\n") if way == "yaml list" else text}}})
+        write_yaml(
+            trial.directory / "p.yaml", {"stages": {"a": {"shell": text.split("\n") if way == "yaml list" else text}}}
+        )
         task = zkq(trial, "submit", "p.yaml")
     elif way in ("json line", "commands"):
         file.write_text((text if way == "commands" else json.dumps({"shell": text})) + "\n")
@@ -203,7 +250,9 @@ def compare_shell_text(interfaces, trial, case):
     text = (case["interpreter"] and case["interpreter"] + "\n") + case["separator"].join(commands)
     # Each element of a list must succeed, even one that -e exempts.
     local = "".join(command + "\n(exit $?)\n" for command in commands) if case["way"] == "yaml list" else text
-    reference = trial.run(["sh", "-c", text] if case["way"] == "commands" else ["bash", "-e", "-o", "pipefail", "-c", local])
+    reference = trial.run(
+        ["sh", "-c", text] if case["way"] == "commands" else ["bash", "-e", "-o", "pipefail", "-c", local]
+    )
     expected = reference.returncode, output.read_text()
     output.unlink()
     trial.note(case["way"])
@@ -213,11 +262,13 @@ def compare_shell_text(interfaces, trial, case):
     except Refusal as refusal:
         raise Wrong("ordinary work was refused: " + taskfields.summarize(refusal)) from None
     if "job" in result:
-        result, = interfaces.get(result["id"] + "[*]")
+        (result,) = interfaces.get(result["id"] + "[*]")
     actual = result["exit"], output.read_text() if output.exists() else None
     if actual != expected:
-        raise Wrong("done, although a command has failed" if expected[0] and not actual[0] else "another status or output",
-                    "%r instead of %r" % (actual, expected))
+        raise Wrong(
+            "done, although a command has failed" if expected[0] and not actual[0] else "another status or output",
+            "%r instead of %r" % (actual, expected),
+        )
     if result["exit"] == 128 + 13 and case["way"] != "commands" and "head" not in result["reason"]:
         raise Wrong("the reason for a broken pipe does not name head", result["reason"])
 
@@ -225,8 +276,13 @@ def compare_shell_text(interfaces, trial, case):
 class TaskTexts(unittest.TestCase):
     def check(self, draw_case, compare):
         with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster)) as interfaces:
-            randomized.check(cluster, st.composite(draw_case)(), lambda trial, case: compare(interfaces, trial, case),
-                             cases=25, all_cases=500)
+            randomized.check(
+                cluster,
+                st.composite(draw_case)(),
+                lambda trial, case: compare(interfaces, trial, case),
+                cases=25,
+                all_cases=500,
+            )
 
     @randomized.needs_hypothesis
     def test_variables(self):
@@ -242,7 +298,9 @@ class TaskTexts(unittest.TestCase):
         trial = randomized.Trial(cluster, 0)
         for option in sorted(SAMPLES.keys() - takes_variables):
             with self.subTest(option):
-                write_yaml(trial.directory / "p.yaml", {"command": "true", option: next(iter(SAMPLES[option])) + "$NAME"})
+                write_yaml(
+                    trial.directory / "p.yaml", {"command": "true", option: next(iter(SAMPLES[option])) + "$NAME"}
+                )
                 done = trial.zkq("submit", "--dry-run", "p.yaml")
                 self.assertNotEqual(done.returncode, 0)
                 self.assertRegex(done.stderr, r"p\.yaml.*" + option)

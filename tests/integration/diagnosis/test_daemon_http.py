@@ -17,17 +17,17 @@ import time
 import unittest
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from harness import pinned, stories, txnlog
 from harness.daemonhttp import ask, metrics_of
 from harness.stories import ROOT, Cluster
 from harness.zkserver import wait_until
 
-SILENT_S = 5            # src/daemon/web.h
-WAIT_S = 30             # src/io/connections.h
-STUCK_S = 30            # src/daemon/http_process.h
-FDS_OF_CROWD = 2000     # connections that one process of the crowd holds
+SILENT_S = 5  # src/daemon/web.h
+WAIT_S = 30  # src/io/connections.h
+STUCK_S = 30  # src/daemon/http_process.h
+FDS_OF_CROWD = 2000  # connections that one process of the crowd holds
 
 
 def http_of(daemon):
@@ -46,6 +46,7 @@ class Web(unittest.TestCase):
         """Where the HTTP of these daemons is, from their znodes."""
         found = []
         for name in names:
+
             def look(name=name):
                 record = cluster.record("%s/workers/%s" % (ROOT, name))
                 if record:
@@ -55,6 +56,7 @@ class Web(unittest.TestCase):
                     if record and record.get("name") == name:
                         return record.get("http")
                 return None
+
             found.append(cluster.wait(look, 20, "address of %s" % name))
         return found
 
@@ -66,14 +68,20 @@ class Metrics(Web):
     def promtool(self, address):
         if not shutil.which("promtool"):
             self.skipTest("promtool is missing (apt-get install prometheus)")
-        done = subprocess.run(["promtool", "check", "metrics"], input=ask(address, "/metrics")[1], capture_output=True, text=True,
-                              check=False)
+        done = subprocess.run(
+            ["promtool", "check", "metrics"],
+            input=ask(address, "/metrics")[1],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         self.assertEqual((done.returncode, done.stdout, done.stderr), (0, "", ""))
 
     def expect(self, address, wanted):
         def fits():
             got = metrics_of(address)
             return all(got.get(name) == value for name, value in wanted.items())
+
         try:
             wait_until(fits, 15, "the metrics")
         except TimeoutError:
@@ -91,24 +99,47 @@ class Metrics(Web):
             d1, d2, w1 = self.addresses(cluster, "d1", "d2", "w1")
             cluster.submit_many([{"argv": ["echo", "four"]}] * 5 + [{"argv": ["false"]}] + [{"argv": ["/nix"]}])
             cluster.wait_ended(7, 30)
-            waiting, = cluster.submit("--queue=default", "--", "sleep", "1000")
+            (waiting,) = cluster.submit("--queue=default", "--", "sleep", "1000")
             cluster.wait(lambda: cluster.state(waiting) == "claimed", 10, "the task runs")
             queue = '{queue="default"}'
-            self.expect(d1, {
-                "zkq_dispatcher_is_leader": 1, "zkq_dispatcher_has_leader": 1, "zkq_zookeeper_connected": 1,
-                'zkq_dispatcher_elections_total{result="won"}': 1, 'zkq_workers{state="up"}': 1, "zkq_worker_slots": 3,
-                "zkq_tasks_submitted_total" + queue: 8, "zkq_tasks_assigned_total" + queue: 8,
-                'zkq_tasks_finished_total{queue="default",result="done"}': 5,
-                'zkq_tasks_finished_total{queue="default",result="failed"}': 2,
-                'zkq_tasks{queue="default",state="running"}': 1, 'zkq_tasks{queue="default",state="waiting"}': 0,
-                "zkq_dispatch_duration_seconds_count": 8})
+            self.expect(
+                d1,
+                {
+                    "zkq_dispatcher_is_leader": 1,
+                    "zkq_dispatcher_has_leader": 1,
+                    "zkq_zookeeper_connected": 1,
+                    'zkq_dispatcher_elections_total{result="won"}': 1,
+                    'zkq_workers{state="up"}': 1,
+                    "zkq_worker_slots": 3,
+                    "zkq_tasks_submitted_total" + queue: 8,
+                    "zkq_tasks_assigned_total" + queue: 8,
+                    'zkq_tasks_finished_total{queue="default",result="done"}': 5,
+                    'zkq_tasks_finished_total{queue="default",result="failed"}': 2,
+                    'zkq_tasks{queue="default",state="running"}': 1,
+                    'zkq_tasks{queue="default",state="waiting"}': 0,
+                    "zkq_dispatch_duration_seconds_count": 8,
+                },
+            )
             self.expect(d2, {"zkq_dispatcher_is_leader": 0, "zkq_dispatcher_has_leader": 1})
-            self.assertEqual([name for name in metrics_of(d2) if name.startswith(("zkq_tasks", "zkq_worker", "zkq_last"))], [])
-            self.expect(w1, {
-                "zkq_worker_up": 1, "zkq_worker_slots": 3, "zkq_worker_slots_used": 1, "zkq_worker_tasks_started_total": 8,
-                'zkq_worker_tasks_finished_total{result="done"}': 5, 'zkq_worker_tasks_finished_total{result="failed"}': 2,
-                'zkq_worker_spawn_failures_total{stage="exec"}': 1, "zkq_worker_log_bytes_total": 25,
-                "zkq_task_run_seconds_count": 6, "zkq_task_wait_seconds_count": 8, "zkq_worker_draining": 0})
+            self.assertEqual(
+                [name for name in metrics_of(d2) if name.startswith(("zkq_tasks", "zkq_worker", "zkq_last"))], []
+            )
+            self.expect(
+                w1,
+                {
+                    "zkq_worker_up": 1,
+                    "zkq_worker_slots": 3,
+                    "zkq_worker_slots_used": 1,
+                    "zkq_worker_tasks_started_total": 8,
+                    'zkq_worker_tasks_finished_total{result="done"}': 5,
+                    'zkq_worker_tasks_finished_total{result="failed"}': 2,
+                    'zkq_worker_spawn_failures_total{stage="exec"}': 1,
+                    "zkq_worker_log_bytes_total": 25,
+                    "zkq_task_run_seconds_count": 6,
+                    "zkq_task_wait_seconds_count": 8,
+                    "zkq_worker_draining": 0,
+                },
+            )
             got = metrics_of(w1)
             self.assertTrue(began - 10 < got["process_start_time_seconds"] < time.time() + 10, got)
             self.assertGreater(got["process_resident_memory_bytes"], 1e6)
@@ -132,7 +163,7 @@ class Metrics(Web):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 4)
-            leader, = self.addresses(cluster.ready(1), "d1")
+            (leader,) = self.addresses(cluster.ready(1), "d1")
             for cpus, used in ("3", 3), ("0.5", 4):
                 cluster.submit("--cpus=" + cpus, "sleep", "1000")
                 self.expect(leader, {"zkq_worker_slots": 4, "zkq_worker_slots_used": used})
@@ -154,7 +185,7 @@ class Metrics(Web):
             self.assertEqual(ask(d1, "/metrics")[0], 503)
             dispatcher.signal(signal.SIGCONT)
             self.becomes(d1, "/livez", 200)
-            dispatcher.kill()   # in good order they would wait for ZooKeeper
+            dispatcher.kill()  # in good order they would wait for ZooKeeper
             worker.kill()
 
 
@@ -166,13 +197,16 @@ class Killed(Web):
             cluster.ready(1)
             addresses = self.addresses(cluster, "d1", "w1")
             coordinator, leader = cluster.coordinator_pid("w1"), cluster.leader_pid()
-            one, = cluster.submit("--", "sleep", "2")
+            (one,) = cluster.submit("--", "sleep", "2")
             for count in (1, 2) if stories.OPTIONS.all else (1,):
                 for daemon, address in ((dispatcher, addresses[0]), (worker, addresses[1])):
                     pid = cluster.wait(lambda daemon=daemon: http_of(daemon), 15, "an HTTP process")
                     os.kill(pid, signal.SIGKILL)
-                    cluster.wait(lambda address=address: metrics_of(address).get("zkq_http_restarts_total") == count, 15,
-                                 "it is back, for the %d. time" % count)
+                    cluster.wait(
+                        lambda address=address: metrics_of(address).get("zkq_http_restarts_total") == count,
+                        15,
+                        "it is back, for the %d. time" % count,
+                    )
                     self.becomes(address, "/readyz", 200)
             self.assertEqual((cluster.coordinator_pid("w1"), cluster.leader_pid()), (coordinator, leader))
             result = cluster.result(one)
@@ -192,7 +226,7 @@ class Killed(Web):
             dispatcher = cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
-            address, = self.addresses(cluster, "d1")
+            (address,) = self.addresses(cluster, "d1")
             stories.suspend(http_of(dispatcher))
             deadline = time.monotonic() + 10 * STUCK_S
             while metrics_of(address, 10).get("zkq_http_restarts_total") != 1:
@@ -221,14 +255,17 @@ class Crowd:
     def start(self, kind, address, count, *more):
         while count > 0:
             part = min(count, FDS_OF_CROWD)
-            process = subprocess.Popen([sys.executable, "-B", os.path.abspath(__file__), "--crowd", kind, address, str(part), *more],
-                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            process = subprocess.Popen(
+                [sys.executable, "-B", os.path.abspath(__file__), "--crowd", kind, address, str(part), *more],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+            )
             self.processes.append(process)
             count -= part
 
     def wait(self):
         """Until all connections that were started have been made."""
-        for process in self.processes[self.ready:]:
+        for process in self.processes[self.ready :]:
             self.ready += 1
             line = process.stdout.readline()
             if line.strip() != b"ready":
@@ -262,7 +299,7 @@ def crowd(kind, address, count, path="/metrics", token=""):
                 elif kind in ("reader", "follower"):
                     peer.recv(1000, 0 if token else socket.MSG_DONTWAIT)
             except OSError:
-                pass    # dropped, or nothing to read
+                pass  # dropped, or nothing to read
 
 
 class Flood(Web):
@@ -278,8 +315,13 @@ class Flood(Web):
     def gaps(self, cluster, session, spans):
         """The longest time without a proof of life of the worker's session in each span, from the transaction log."""
         history = cluster.history()
-        times = [record.wall_ms for record in history if record.session == session and record.applied
-                 and any(op.kind == txnlog.CHECK and "/live-" in op.path for op in record.ops)]
+        times = [
+            record.wall_ms
+            for record in history
+            if record.session == session
+            and record.applied
+            and any(op.kind == txnlog.CHECK and "/live-" in op.path for op in record.ops)
+        ]
         longest = []
         for begin, end in spans:
             inside = [begin] + [one for one in times if begin <= one <= end] + [end]
@@ -298,7 +340,7 @@ class Flood(Web):
             d1, w1 = self.addresses(cluster, "d1", "w1")
             record = cluster.record(ROOT + "/queues/default/logkeys/w1")
             session = cluster.client.exists(ROOT + "/workers/w1").ephemeralOwner
-            held, = cluster.submit("--", "sleep", "1000")    # exclusive: dies if the lease is not renewed in time
+            (held,) = cluster.submit("--", "sleep", "1000")  # exclusive: dies if the lease is not renewed in time
             cluster.wait(lambda: cluster.state(held) == "claimed", 15, "a task holds the lease")
             pids = cluster.coordinator_pid("w1"), cluster.leader_pid()
 
@@ -312,8 +354,10 @@ class Flood(Web):
                 crowds.start("reader", address, 50)
             crowds.wait()
             # Not yes(1): it would be killed by a signal, and takes more of the processor than zkq does.
-            writer, = cluster.submit("--", "head", "-c", str(size), "/dev/zero")
-            cluster.wait(lambda: pinned.status(record, "/log/%s/1/stdout?from=100000000000" % writer) == 200, 20, "it writes")
+            (writer,) = cluster.submit("--", "head", "-c", str(size), "/dev/zero")
+            cluster.wait(
+                lambda: pinned.status(record, "/log/%s/1/stdout?from=100000000000" % writer) == 200, 20, "it writes"
+            )
             crowds.start("follower", w1, 50, "/log/%s/1/stdout?follow=1" % writer, record["token"])
             crowds.wait()
             slow = threading.Thread(target=self.slow_header, args=(d1,))
@@ -330,14 +374,19 @@ class Flood(Web):
                 got = metrics_of(address)
                 self.assertLessEqual(got["zkq_http_connections"], 256 + 32)
                 self.assertGreater(got["zkq_http_connections_dropped_total"], idle - 300)
-                self.assertEqual((got["zkq_zookeeper_session_expirations_total"], got["zkq_zookeeper_connected"]), (0, 1))
+                self.assertEqual(
+                    (got["zkq_zookeeper_session_expirations_total"], got["zkq_zookeeper_connected"]), (0, 1)
+                )
                 self.assertEqual(got["zkq_http_restarts_total"], 0)
             self.assertEqual(metrics_of(w1)["zkq_worker_self_fenced_total"], 0)
             result = cluster.result(writer)
             self.assertEqual((result["state"], result["stdout_bytes"]), ("done", size))
             self.assertEqual(result["dropped_bytes"], size - (65 << 20))
-            kept = sum(os.path.getsize(os.path.join(folder, file)) for folder, _, files in os.walk(worker.state_dir + "/logs/" + writer)
-                       for file in files)
+            kept = sum(
+                os.path.getsize(os.path.join(folder, file))
+                for folder, _, files in os.walk(worker.state_dir + "/logs/" + writer)
+                for file in files
+            )
             self.assertLess(kept, 70 << 20)
             self.assertEqual((cluster.coordinator_pid("w1"), cluster.leader_pid()), pids)
             self.assertEqual(cluster.state(held), "claimed")
@@ -355,10 +404,20 @@ class Flood(Web):
 
         def late(sample):
             return sample[int(len(sample) * 0.95)]
-        print("  latency of a task, ms: before median %.0f, p95 %.0f (%d); during median %.0f, p95 %.0f (%d); longest gap between "
-              "proofs for the lease, ms: before %d, during %d" % (
-                  middle_of(before) * 1000, late(before) * 1000, len(before), middle_of(during) * 1000, late(during) * 1000,
-                  len(during), *gaps))
+
+        print(
+            "  latency of a task, ms: before median %.0f, p95 %.0f (%d); during median %.0f, p95 %.0f (%d); longest gap between "
+            "proofs for the lease, ms: before %d, during %d"
+            % (
+                middle_of(before) * 1000,
+                late(before) * 1000,
+                len(before),
+                middle_of(during) * 1000,
+                late(during) * 1000,
+                len(during),
+                *gaps,
+            )
+        )
         # The task that writes takes one of two processors, and so do the clients: a few times slower is theirs.
         stories.report_figure("median latency during a flood", middle_of(during), "s", 4 * middle_of(before) + 0.1)
         stories.report_figure("p95 latency during a flood", late(during), "s", 4 * late(before) + 1.5)

@@ -14,7 +14,7 @@ ROOT = stories.ROOT
 QUEUE = stories.QUEUE
 # Debian's servers have a known bug, and a test cluster is alone and open.
 EXPECTED = {"version", "open"}
-OVERLOAD = "average latency|requests wait|took longer than a second"    # a busy machine causes these warnings
+OVERLOAD = "average latency|requests wait|took longer than a second"  # a busy machine causes these warnings
 
 
 def examine(cluster, *arguments):
@@ -24,7 +24,11 @@ def examine(cluster, *arguments):
 
 
 def found(items, level, check, text=""):
-    return [item for item in items if item["level"] == level and item["check"] == check and text in "%s: %s" % (item["object"], item["value"])]
+    return [
+        item
+        for item in items
+        if item["level"] == level and item["check"] == check and text in "%s: %s" % (item["object"], item["value"])
+    ]
 
 
 def tree(cluster, path="/"):
@@ -39,7 +43,9 @@ class Doctor(unittest.TestCase):
     def none_but(self, items, expected):
         wrong = [item for item in items if item["level"] in ("warning", "error") and item["check"] not in expected]
         # The workers of other tests compete for the default port.
-        self.assertEqual([item for item in wrong if not re.search(OVERLOAD, item["value"]) and item["code"] != "PortMoved"], [])
+        self.assertEqual(
+            [item for item in wrong if not re.search(OVERLOAD, item["value"]) and item["code"] != "PortMoved"], []
+        )
 
     def one(self, items, level, check, text):
         self.assertEqual(len(found(items, level, check, text)), 1, items)
@@ -54,7 +60,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual(found(examine(cluster)[1], "error", "leader"), [])
             leader.suspend()
             try:
-                task_id, = cluster.submit("true")
+                (task_id,) = cluster.submit("true")
                 self.one(examine(cluster)[1], "error", "leader", task_id)
             finally:
                 leader.signal(signal.SIGCONT)
@@ -67,11 +73,13 @@ class Doctor(unittest.TestCase):
             code, items = examine(cluster)
             self.assertEqual(code, 1)
             self.one(items, "error", "root", "there is no zkq tree")
-            self.assertIn("sudo zkq admin init --zk " + cluster.ensemble.connect_string,
-                          found(items, "error", "root")[0]["next"])
+            self.assertIn(
+                "sudo zkq admin init --zk " + cluster.ensemble.connect_string, found(items, "error", "root")[0]["next"]
+            )
             self.assertEqual(cluster.zkq("ping").returncode, 69)
-            done = conditions.with_short_timeout(lambda timeout: cluster.zkq("ping", "--wait=" + timeout),
-                                                 lambda done: done.returncode == 124)
+            done = conditions.with_short_timeout(
+                lambda timeout: cluster.zkq("ping", "--wait=" + timeout), lambda done: done.returncode == 124
+            )
             self.assertEqual(done.returncode, 124)
             self.assertEqual(cluster.children(ROOT), [])
             cluster.dispatcher("d1")
@@ -149,7 +157,7 @@ class Doctor(unittest.TestCase):
             open(cluster.environment["ZKQ_CONFIG"], "w", encoding="ascii").close()
             self.assertEqual(cluster.zkq("admin", "init").returncode, 0)
             cluster.dispatcher("d1")
-            os.chmod(cluster.folder, 0o711)     # the user of tasks must be able to enter the work directory
+            os.chmod(cluster.folder, 0o711)  # the user of tasks must be able to enter the work directory
             cluster.worker("w1", extra=["--user=nobody"] if root else [])
             cluster.worker("w2")
             self.assertEqual(cluster.zkq("queue", "create", "lonely").returncode, 0)
@@ -159,15 +167,28 @@ class Doctor(unittest.TestCase):
             code, items = examine(cluster)
             self.assertEqual(code, 0)
             self.assertEqual(found(items, "warning", "permissions"), [])
-            rows = [tuple(item["values"][key] for key in ("queue", "submitters", "user", "workers"))
-                    for item in found(items, "ok", "access") if item["code"] == "Access"]
-            self.assertEqual(sorted(item["values"]["name"] for item in items if item["code"] == "AccessKey"),
-                             ["admin", "read", "store", "worker"])
+            rows = [
+                tuple(item["values"][key] for key in ("queue", "submitters", "user", "workers"))
+                for item in found(items, "ok", "access")
+                if item["code"] == "Access"
+            ]
+            self.assertEqual(
+                sorted(item["values"]["name"] for item in items if item["code"] == "AccessKey"),
+                ["admin", "read", "store", "worker"],
+            )
             served = [("nobody", ["w1"]), ("root", ["w2"])] if root else [("", ["w1", "w2"])]
-            self.assertEqual(rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])])
+            self.assertEqual(
+                rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])]
+            )
             opened = [item["value"] for item in items if item["check"] == "open"]
-            self.assertEqual(opened, ["anyone who can submit to this queue can run commands as root on worker w2" if root else
-                                      "its tasks run as the worker's own user on 2 workers, and can read the worker's access key"])
+            self.assertEqual(
+                opened,
+                [
+                    "anyone who can submit to this queue can run commands as root on worker w2"
+                    if root
+                    else "its tasks run as the worker's own user on 2 workers, and can read the worker's access key"
+                ],
+            )
             rotated = cluster.zkq("admin", "key", "--new")
             self.assertEqual(rotated.returncode, 0, rotated.stderr)
             self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have the newest key")
@@ -183,7 +204,7 @@ class Doctor(unittest.TestCase):
             cluster.dispatcher("d1")
             self.assertEqual(cluster.zkq("ping", "--wait=100s").returncode, 0)
             program = cluster.program
-            cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"     # faketime's library comes first
+            cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"  # faketime's library comes first
             cluster.program = lambda name: ["faketime", "-f", "-90s"] + program(name)
             _, items = examine(cluster)
             self.one(items, "warning", "clock", "behind the server's")
@@ -194,9 +215,14 @@ class Doctor(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.ready(0)
             for name in ("nightly", "old"):
-                self.assertEqual(cluster.zkq("cron", "set", name, "--at=@daily", "--tz=Europe/Berlin", "true").returncode, 0)
+                self.assertEqual(
+                    cluster.zkq("cron", "set", name, "--at=@daily", "--tz=Europe/Berlin", "true").returncode, 0
+                )
             self.none_but([item for item in examine(cluster)[1] if item["code"] != "NoWorker"], EXPECTED)
-            cluster.client.set(QUEUE + "/schedules/old", json.dumps(dict(cluster.record(QUEUE + "/schedules/old"), rule="CET-1")).encode())
+            cluster.client.set(
+                QUEUE + "/schedules/old",
+                json.dumps(dict(cluster.record(QUEUE + "/schedules/old"), rule="CET-1")).encode(),
+            )
             cluster.client.create(QUEUE + "/schedules/hand", b"{}")
             _, items = examine(cluster)
             self.one(items, "warning", "schedules", "schedule old: stores time zone rules for Europe/Berlin")

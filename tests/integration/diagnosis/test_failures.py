@@ -46,8 +46,10 @@ class Failures(unittest.TestCase):
         self.assertEqual(cluster.result(single)["error_line"], "LookupError: table orders_77 is missing")
 
         reply = call("failure.list")
-        self.assertEqual([(group["title"], group["count"], group["schedules"]) for group in reply["groups"]],
-                         [("LookupError: table orders_… is missing", 4, ["import"]), ("time limit exceeded", 1, [])])
+        self.assertEqual(
+            [(group["title"], group["count"], group["schedules"]) for group in reply["groups"]],
+            [("LookupError: table orders_… is missing", 4, ["import"]), ("time limit exceeded", 1, [])],
+        )
         self.assertEqual([(group["names"], group["done"]) for group in reply["retried"]], [(["flaky"], 1)])
         self.assertRegex(run("show", flaky), r"connection to 10\.0\.0\.7:\d+ reset by peer")
         group = reply["groups"][0]
@@ -55,8 +57,12 @@ class Failures(unittest.TestCase):
         history = call("cluster.history")
         self.assertEqual((history["done"], history["failed"], "partial" in history), (1, 5, False))
 
-        for options, count in (["--error", group["error_hash"][:4]], 4), (["--schedule=import"], 1), \
-                (["--schedule=import", "--members"], 3), (["--schedule=other"], 0):
+        for options, count in (
+            (["--error", group["error_hash"][:4]], 4),
+            (["--schedule=import"], 1),
+            (["--schedule=import", "--members"], 3),
+            (["--schedule=other"], 0),
+        ):
             self.assertEqual(len(json.loads(run("status", "--json", *options))["items"]), count, options)
         self.assertIn("hexadecimal", cluster.zkq("retry", "--error=7").stderr)
 
@@ -74,13 +80,13 @@ class Failures(unittest.TestCase):
         # The proposed retry includes the skipped members.
         stopped = run("submit", "--array=1-3", "--max-running=1", "--max-fails=0", "--", "false").strip()
         cluster.zkq("wait", stopped)
-        group, = call("failure.list")["groups"]
+        (group,) = call("failure.list")["groups"]
         self.assertEqual(run(*group["command"][1:], "--dry-run"), stopped + "  would run false (3)\n")
 
         # A time range also limits the proposed retry.
         cluster.zkq("run", "--", "false")
-        both, = call("failure.list")["groups"]
-        earlier, = call("failure.list", since="2000-01-01T00:00:00Z", until=both["last"]["ended"])["groups"]
+        (both,) = call("failure.list")["groups"]
+        (earlier,) = call("failure.list", since="2000-01-01T00:00:00Z", until=both["last"]["ended"])["groups"]
         self.assertEqual((earlier["count"], sum(earlier["histogram"])), (1, 1))
         self.assertEqual(run(*earlier["command"][1:], "--dry-run"), stopped + "  would run false (3)\n")
 
@@ -90,15 +96,21 @@ class Failures(unittest.TestCase):
                      i=5; while [ $((i += 1)) -le 300 ]; do echo $i; done; printf end"""
         task = cluster.zkq("submit", "--", "sh", "-c", script).stdout.strip()
         followed = lines_of(call("task.output", id=task, numbered=True, follow=True))
-        self.assertEqual(followed[2:6], [(3, "stdout", "3"), (4, "stderr", "warning"), (5, "stdout", "99%"),
-                                         (6, "stdout", "6")])
+        self.assertEqual(
+            followed[2:6], [(3, "stdout", "3"), (4, "stderr", "warning"), (5, "stdout", "99%"), (6, "stdout", "6")]
+        )
         self.assertEqual(followed[-2:], [(300, "stdout", "300"), (301, "stdout", "end")])
         last = call("task.output", id=task, numbered=True, lines=2)
         self.assertEqual(lines_of(last), followed[-2:])
         self.assertEqual({"time", "partial"} - set(last["items"][-1]["lines"][-1]), set())
         self.assertEqual(lines_of(call("task.output", id=task, numbered=True, first_line=4, lines=3)), followed[3:6])
-        for search, expected in (({"find": "WARN"}, [4]), ({"find_stream": "stderr"}, [4]), ({"find": "10%"}, []),
-                                 ({"find": "00", "lines": 2}, [100, 200]), ({"find": "n", "find_stream": "stdout"}, [301])):
+        for search, expected in (
+            ({"find": "WARN"}, [4]),
+            ({"find_stream": "stderr"}, [4]),
+            ({"find": "10%"}, []),
+            ({"find": "00", "lines": 2}, [100, 200]),
+            ({"find": "n", "find_stream": "stdout"}, [301]),
+        ):
             found = lines_of(call("task.output", id=task, numbered=True, first_line=1, **search))
             self.assertEqual(found, [followed[number - 1] for number in expected], search)
         skipped = call("task.output", id=task, stream="stderr", **{"from": 4})

@@ -43,17 +43,30 @@ class Prometheus:
     def __init__(self, cluster, names):
         self.cluster = cluster
         self.addresses = {name: "127.0.0.1:%d" % free_port("127.0.0.1") for name in names}
-        config = re.sub(r"targets: .*", "targets: " + json.dumps(list(self.addresses.values())),
-                        read_shipped("zkq-prometheus.yml").replace("15s", "500ms"))
+        config = re.sub(
+            r"targets: .*",
+            "targets: " + json.dumps(list(self.addresses.values())),
+            read_shipped("zkq-prometheus.yml").replace("15s", "500ms"),
+        )
         rules = re.sub(r"(?m)^ +for: .*\n", "", read_shipped("zkq-alerts.yml"))
         rules = rules.replace("upload_seconds > 900", "upload_seconds > 1")
         for name, text in ("prometheus.yml", config), ("zkq-alerts.yml", rules):
             with open(os.path.join(cluster.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
         self.address = "127.0.0.1:%d" % free_port("127.0.0.1")
-        cluster.daemons.append(Daemon("prometheus", [
-            "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb",
-            "--web.listen-address=" + self.address], cluster.environment, cluster.folder))
+        cluster.daemons.append(
+            Daemon(
+                "prometheus",
+                [
+                    "prometheus",
+                    "--config.file=prometheus.yml",
+                    "--storage.tsdb.path=tsdb",
+                    "--web.listen-address=" + self.address,
+                ],
+                cluster.environment,
+                cluster.folder,
+            )
+        )
 
     def option(self, name):
         """The option that makes a daemon serve its metrics where Prometheus expects them."""
@@ -62,7 +75,7 @@ class Prometheus:
     def query(self, expression):
         """Returns the series that have a numeric value, as pairs of labels and value."""
         code, text = daemonhttp.ask(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
-        if code in (0, 503):    # still starting
+        if code in (0, 503):  # still starting
             return []
         if code != 200:
             raise AssertionError("%s: %s" % (expression, text))
@@ -80,8 +93,9 @@ class Prometheus:
 class Monitoring(unittest.TestCase):
     def test_alert_rules(self):
         """Every rule fires, with its delay, labels and summary, on the series in alerts.yml."""
-        done = subprocess.run(["promtool", "test", "rules", HERE + "/alerts.yml"], capture_output=True, text=True,
-                              check=False)
+        done = subprocess.run(
+            ["promtool", "test", "rules", HERE + "/alerts.yml"], capture_output=True, text=True, check=False
+        )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         with open(HERE + "/alerts.yml", encoding="utf-8") as file:
             self.assertEqual(set(re.findall(r"alertname: (\w+)\n +exp_alerts:\n", file.read())), alert_names())
@@ -105,11 +119,18 @@ class Monitoring(unittest.TestCase):
             for panel in dashboard["panels"]:
                 for target in panel.get("targets", []):
                     for labels, value in prometheus.wait(substitute(target["expr"])):
-                        legend = re.sub(r"{{(\w+)}}", lambda match, labels=labels: labels[match[1]],
-                                        target["legendFormat"])
+                        legend = re.sub(
+                            r"{{(\w+)}}", lambda match, labels=labels: labels[match[1]], target["legendFormat"]
+                        )
                         values[panel["title"], legend] = value
-            expected = {("Leader", "Leader"): 1, ("Workers up", "Workers up"): 2, ("Daemons down", "Daemons down"): 0,
-                        ("Slots", "total"): 6, ("Slots", "used"): 1, ("Live tasks, by state", "running"): 1}
+            expected = {
+                ("Leader", "Leader"): 1,
+                ("Workers up", "Workers up"): 2,
+                ("Daemons down", "Daemons down"): 0,
+                ("Slots", "total"): 6,
+                ("Slots", "used"): 1,
+                ("Live tasks, by state", "running"): 1,
+            }
             self.assertEqual({key: values[key] for key in expected}, expected)
             self.assertAlmostEqual(values["Failure ratio, by queue", "default"], 0.25, delta=0.15)
             for variable, value in zip(dashboard["templating"]["list"][1:], ("zkq", "default")):
@@ -125,8 +146,11 @@ class Monitoring(unittest.TestCase):
         def expect_alerts(fault, *names):
             self.assertEqual(prometheus.firing() & set(names), set())
             fault()
-            cluster.wait(lambda: fired.update(prometheus.firing() & set(names)) or fired >= set(names), 60,
-                         "%s fires" % " and ".join(names))
+            cluster.wait(
+                lambda: fired.update(prometheus.firing() & set(names)) or fired >= set(names),
+                60,
+                "%s fires" % " and ".join(names),
+            )
 
         def create_undeletable_task():
             transaction = cluster.client.transaction()
@@ -140,15 +164,18 @@ class Monitoring(unittest.TestCase):
 
         def crash_leader_repeatedly():
             for _ in range(6):
-                (_, epoch), = prometheus.wait("zkq_dispatcher_leader_epoch")
+                ((_, epoch),) = prometheus.wait("zkq_dispatcher_leader_epoch")
                 os.kill(dispatcher.pid, signal.SIGKILL)
                 prometheus.wait("zkq_dispatcher_leader_epoch > %d" % epoch)
 
-        with Cluster(session_s=stories.SESSION_S, lost_after_s=10) as cluster, \
-                Forwarder(cluster.ensemble.address) as proxy:
+        with Cluster(session_s=stories.SESSION_S, lost_after_s=10) as cluster, Forwarder(
+            cluster.ensemble.address
+        ) as proxy:
             prometheus = Prometheus(cluster, ["d1", "w1"])
             dispatcher = cluster.dispatcher("d1", extra=[prometheus.option("d1"), "--tree-memory=1M"])
-            worker = cluster.worker("w1", hosts=proxy.endpoint + cluster.ensemble.chroot, extra=[prometheus.option("w1")])
+            worker = cluster.worker(
+                "w1", hosts=proxy.endpoint + cluster.ensemble.chroot, extra=[prometheus.option("w1")]
+            )
             cluster.ready(1)
             prometheus.wait('sum(zkq_zookeeper_connected) == 2 and on () zkq_workers{state="up"} == 1')
             cluster.wait(lambda: not prometheus.firing(), 60, "no alert fires")
@@ -162,7 +189,9 @@ class Monitoring(unittest.TestCase):
             expect_alerts(submit_many_keys, "ZkqQueueNearlyFull")
             expect_alerts(crash_leader_repeatedly, "ZkqLeaderChanges")
             expect_alerts(dispatcher.terminate, "ZkqNoLeader")
-        self.assertEqual(alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqScheduleOverdue"})     # see the tests below
+        self.assertEqual(
+            alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqScheduleOverdue"}
+        )  # see the tests below
 
     @stories.slow
     def test_store_fires_alerts(self):
@@ -188,7 +217,9 @@ class Monitoring(unittest.TestCase):
         with Cluster() as cluster:
             disk = cluster.folder + "/state-w1"
             os.mkdir(disk)
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m,mode=755", "tmpfs", disk], check=False).returncode:
+            if subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", "size=100m,mode=755", "tmpfs", disk], check=False
+            ).returncode:
                 self.skipTest("cannot mount a tmpfs")
             try:
                 prometheus = Prometheus(cluster, ["w1"])
@@ -201,8 +232,12 @@ class Monitoring(unittest.TestCase):
     @unittest.skipUnless(FAKETIME, "faketime is missing")
     def test_overdue_schedule_fires_alert(self):
         """Schedules follow the clock of the ZooKeeper server, which is three hours slow while this one is created."""
-        past = {"LD_PRELOAD": FAKETIME, "FAKETIME": "-3h", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-                "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
+        past = {
+            "LD_PRELOAD": FAKETIME,
+            "FAKETIME": "-3h",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_FORCE_MONOTONIC_FIX": "0",
+        }
         with Cluster(own_server=True) as cluster:
             first = cluster.dispatcher("d1")
             cluster.ready(0)

@@ -20,20 +20,67 @@ STRING = r'"(?:[^"\\\n]|\\.)*"'
 VALUE = "%s"
 # The objects that the operands of each command name.
 OPERANDS = {
-    "admin fsck": [], "admin init": [], "admin key": ["spare"], "cancel": ["WAITING"], "cron apply": ["none.yaml"],
-    "cron cancel": ["nightly"], "cron export": [], "cron pause": ["nightly"], "cron remove": ["spare"],
-    "cron resume": ["nightly"], "cron run": ["nightly"],
-    "cron set": ["nightly", "true"], "cron show": ["nightly"], "dismiss": ["FAILED"], "doctor": [], "explain": ["WAITING"],
-    "get": ["DONE"], "hold": ["WAITING"], "limit remove": ["db"], "limit set": ["db", "3"], "logs": ["DONE"],
-    "migrate": ["WAITING"], "queue create": ["created"], "queue pause": ["spare"], "queue remove": ["spare"],
-    "queue resume": ["spare"], "queue set": ["spare"], "queue show": ["spare"], "release": ["WAITING", "WAITING"], "results": ["DONE"],
-    "retry": ["FAILED"], "run": [], "show": ["DONE"], "status": ["DONE"], "submit": [], "update": ["WAITING"], "wait": ["DONE"],
-    "worker drain": ["gone"], "worker list": [], "worker remove": ["gone"], "worker resume": ["gone"], "worker show": ["w1"]}
-OPTION_VALUES = {"-Q": "default", "--queue": "default", "-W": "w1", "-j": "2", "--schedule": "nightly", "--from": "stage",
-                 "--zk": "127.0.0.1:1", "--reason": "repair", "--date": "2026-01-01"}
+    "admin fsck": [],
+    "admin init": [],
+    "admin key": ["spare"],
+    "cancel": ["WAITING"],
+    "cron apply": ["none.yaml"],
+    "cron cancel": ["nightly"],
+    "cron export": [],
+    "cron pause": ["nightly"],
+    "cron remove": ["spare"],
+    "cron resume": ["nightly"],
+    "cron run": ["nightly"],
+    "cron set": ["nightly", "true"],
+    "cron show": ["nightly"],
+    "dismiss": ["FAILED"],
+    "doctor": [],
+    "explain": ["WAITING"],
+    "get": ["DONE"],
+    "hold": ["WAITING"],
+    "limit remove": ["db"],
+    "limit set": ["db", "3"],
+    "logs": ["DONE"],
+    "migrate": ["WAITING"],
+    "queue create": ["created"],
+    "queue pause": ["spare"],
+    "queue remove": ["spare"],
+    "queue resume": ["spare"],
+    "queue set": ["spare"],
+    "queue show": ["spare"],
+    "release": ["WAITING", "WAITING"],
+    "results": ["DONE"],
+    "retry": ["FAILED"],
+    "run": [],
+    "show": ["DONE"],
+    "status": ["DONE"],
+    "submit": [],
+    "update": ["WAITING"],
+    "wait": ["DONE"],
+    "worker drain": ["gone"],
+    "worker list": [],
+    "worker remove": ["gone"],
+    "worker resume": ["gone"],
+    "worker show": ["w1"],
+}
+OPTION_VALUES = {
+    "-Q": "default",
+    "--queue": "default",
+    "-W": "w1",
+    "-j": "2",
+    "--schedule": "nightly",
+    "--from": "stage",
+    "--zk": "127.0.0.1:1",
+    "--reason": "repair",
+    "--date": "2026-01-01",
+}
 # Commands whose verb is a variable, and what it can be.
-VERBS = {"zkq": ["cancel", "hold", "release", "retry"], "zkq cron": ["pause", "resume", "run"],
-         "zkq queue": ["pause", "resume"], "zkq worker": ["drain", "resume"]}
+VERBS = {
+    "zkq": ["cancel", "hold", "release", "retry"],
+    "zkq cron": ["pause", "resume", "run"],
+    "zkq queue": ["pause", "resume"],
+    "zkq worker": ["drain", "resume"],
+}
 
 
 def read_commands():
@@ -69,17 +116,19 @@ def find_proposals(commands, takes_value):
         if path.suffix not in (".c", ".js"):
             continue
         code = re.sub(r"(?s)/\*.*?\*/", "", path.read_text())
-        lists = re.findall(r'PUT_COMMAND\(\w+, ("zkq", .*?)\);', code, re.S) + re.findall(r"\[('zkq', .*?)\](?!\w)", code)
+        lists = re.findall(r'PUT_COMMAND\(\w+, ("zkq", .*?)\);', code, re.S) + re.findall(
+            r"\[('zkq', .*?)\](?!\w)", code
+        )
         for listed in lists:
             words = [word.strip() for word in re.sub(r"\((?:[^()]|\([^()]*\))*\)", "", listed).split(",")]
             words = [word[1:-1] if re.fullmatch(STRING + "|'.*'", word) else VALUE for word in words]
             known = re.match("zkq (%s)( |$)" % names, " ".join(words))
             if known:
-                yield path, known[1], words[1 + len(known[1].split()):]
+                yield path, known[1], words[1 + len(known[1].split()) :]
                 continue
             position = words.index(VALUE)
             for verb in VERBS[" ".join(words[:position])]:
-                yield path, " ".join(words[1:position] + [verb]), words[position + 1:] or [VALUE]
+                yield path, " ".join(words[1:position] + [verb]), words[position + 1 :] or [VALUE]
         # Usage lines and examples belong to the help, which tests/integration/manuals/test_samples.py covers.
         code = re.sub(r"(?s)const struct command command_\w+ = \{.*?\n\};", "", re.sub(r'"\s*\n\s*"', "", code))
         for text in re.findall(STRING, code) if path.suffix == ".c" and path.name != "main.c" else ():
@@ -91,9 +140,17 @@ def find_proposals(commands, takes_value):
 
 class Proposals(unittest.TestCase):
     def paste(self, cluster, line, environment=None):
-        program = "zkq() { command %s \"$@\"; }; " % shlex.join(cluster.program("zkq"))
-        return subprocess.run(["sh", "-c", program + line], env=environment or cluster.environment, cwd=cluster.folder, text=True,
-                              stdin=subprocess.DEVNULL, capture_output=True, timeout=30, check=False)
+        program = 'zkq() { command %s "$@"; }; ' % shlex.join(cluster.program("zkq"))
+        return subprocess.run(
+            ["sh", "-c", program + line],
+            env=environment or cluster.environment,
+            cwd=cluster.folder,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=30,
+            check=False,
+        )
 
     def test_every_proposal_is_a_valid_command(self):
         with Cluster() as cluster:
@@ -104,12 +161,16 @@ class Proposals(unittest.TestCase):
                 if name not in helps:
                     helps[name] = zkq(cluster, *name.split(), "--help-all")
                 return option.startswith("-") and re.search(r" %s(, --[\w-]+)?=" % re.escape(option), helps[name])
+
             proposals = {(name, *words): path for path, name, words in find_proposals(read_commands(), takes_value)}
             self.assertGreater(len(proposals), 50)
             zkq(cluster, "cron", "set", "nightly", "--at=@yearly", "true")
             zkq(cluster, "queue", "create", "spare")
-            ids = {"DONE": run_to_end(cluster, "true"), "FAILED": run_to_end(cluster, "false"),
-                   "WAITING": cluster.submit("--where=nowhere", "true")[0]}
+            ids = {
+                "DONE": run_to_end(cluster, "true"),
+                "FAILED": run_to_end(cluster, "false"),
+                "WAITING": cluster.submit("--where=nowhere", "true")[0],
+            }
             for (name, *words), path in sorted(proposals.items()):
                 with self.subTest(file=path.name, command=(name, *words)):
                     self.assertIn(name, OPERANDS, "a new kind of proposal")
@@ -119,7 +180,9 @@ class Proposals(unittest.TestCase):
                             word = OPTION_VALUES[arguments[-1]]
                         elif re.fullmatch("%s|[A-Z]+", word):
                             word = operands.pop(0)
-                        arguments.append(word.replace("--%s=", "--name=").replace(VALUE, "value").replace("TIMES", "@yearly"))
+                        arguments.append(
+                            word.replace("--%s=", "--name=").replace(VALUE, "value").replace("TIMES", "@yearly")
+                        )
                     done = self.paste(cluster, "zkq %s --timeout=1s %s" % (name, shlex.join(arguments)))
                     self.assertNotEqual(done.returncode, 64, done.stderr)
                     self.assertNotIn("--help", done.stderr)
@@ -133,9 +196,13 @@ class Proposals(unittest.TestCase):
             zkq(cluster, "cron", "set", "-Qother", "nightly", "--at=@yearly", "true")
             zkq(cluster, "cron", "set", "nightly", "--at=@yearly", "true")
             zkq(cluster, "cron", "pause", "-Qother", "nightly")
-            for command, arguments in (("submit", "--wait --array=1-2 false"), ("explain", "'last[1]'"),
-                                       ("cron set", "-Qother nightly --at=@monthly true"),
-                                       ("cron show", "nightly -Qother"), ("status", "")):
+            for command, arguments in (
+                ("submit", "--wait --array=1-2 false"),
+                ("explain", "'last[1]'"),
+                ("cron set", "-Qother nightly --at=@monthly true"),
+                ("cron show", "nightly -Qother"),
+                ("status", ""),
+            ):
                 done = self.paste(cluster, "zkq %s %s %s" % (command, options, arguments), elsewhere)
                 lines = re.findall(r"(?m)(?:(?<=[: >;] )zkq [^;\n]*|(?<=')zkq [^'\n]*)", done.stdout + done.stderr)
                 self.assertTrue(lines, done)
@@ -150,13 +217,22 @@ class Proposals(unittest.TestCase):
         """All failures have one error, but a later success has superseded one, and another comes after the proposal."""
         with Cluster() as cluster:
             start_daemons(cluster)
-            zkq(cluster, "cron", "set", "prices", "--at=@yearly", "sh", "-c", "test $OK || { echo 'error: down' >&2; exit 2; }")
+            zkq(
+                cluster,
+                "cron",
+                "set",
+                "prices",
+                "--at=@yearly",
+                "sh",
+                "-c",
+                "test $OK || { echo 'error: down' >&2; exit 2; }",
+            )
             tasks = [run_to_end(cluster, *fail_with("down"))]
             cluster.zkq("cron", "run", "--wait", "prices")
             zkq(cluster, "cron", "set", "prices", "-e", "OK=1")
             zkq(cluster, "cron", "run", "--wait", "prices")
             tasks.append(run_to_end(cluster, *fail_with("down")))
-            problem, = status_problems(cluster)
+            (problem,) = status_problems(cluster)
             run_to_end(cluster, *fail_with("down"))
             items = json.loads(zkq(cluster, *problem["command"][1:], "--json"))["items"]
             self.assertCountEqual([item["id"] for item in items if "retried_as" in item], tasks)
@@ -168,16 +244,27 @@ class Proposals(unittest.TestCase):
             zkq(cluster, "cron", "set", "nightly", "--at=@yearly", "cat", str(repaired))
             for _ in range(2):
                 cluster.zkq("cron", "run", "--wait", "nightly")
-            stages = [{"label": "load", "argv": ["ls", str(repaired)]}, {"label": "report", "final": True, "argv": ["true"]}]
+            stages = [
+                {"label": "load", "argv": ["ls", str(repaired)]},
+                {"label": "report", "final": True, "argv": ["true"]},
+            ]
             run_to_end(cluster, "--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
             cluster.submit("--cpus=64", "true")
             zkq(cluster, "queue", "create", "paused")
             zkq(cluster, "queue", "pause", "paused")
             cluster.submit("-Qpaused", "true")
-            cluster.wait(lambda: {"AlwaysFails", "JobFailed", "NoMatch", "QueuePaused"} <= {row["code"] for row in status_problems(cluster)},
-                         10, "the problems are listed")
+            cluster.wait(
+                lambda: {"AlwaysFails", "JobFailed", "NoMatch", "QueuePaused"}
+                <= {row["code"] for row in status_problems(cluster)},
+                10,
+                "the problems are listed",
+            )
             repaired.touch()
             for line in re.findall(r"(?m)^ +-> (.*)", zkq(cluster, "status")):
                 done = self.paste(cluster, line)
                 self.assertEqual(done.returncode, 0, (line, done.stderr))
-            cluster.wait(lambda: [row for row in status_problems(cluster) if row["code"] != "QueueUnserved"] == [], 10, "no problem is left")
+            cluster.wait(
+                lambda: [row for row in status_problems(cluster) if row["code"] != "QueueUnserved"] == [],
+                10,
+                "no problem is left",
+            )

@@ -25,9 +25,11 @@ class Status(unittest.TestCase):
 
     def until(self, cluster, task, reason, seconds=20):
         """Waits until a task has that reason; what explain says of it."""
+
         def there():
             found = json.loads(cluster.zkq("explain", "--json", task).stdout)["items"][0]
             return found if found["reason"] == reason else None
+
         return cluster.wait(there, seconds, "%s waits for %s" % (task, reason))
 
     @stories.short
@@ -37,7 +39,7 @@ class Status(unittest.TestCase):
         with Cluster(session_s=stories.SESSION_S) as cluster:
             leader = cluster.dispatcher("d1")
             cluster.ready(0)
-            first, = cluster.submit("sleep", "1000")
+            (first,) = cluster.submit("sleep", "1000")
             self.until(cluster, first, "NoWorker")
             self.assertEqual(self.item(cluster, first)["reason"], "NoWorker")
             worker = cluster.worker("w1", 1)
@@ -47,10 +49,10 @@ class Status(unittest.TestCase):
             self.assertEqual((runs["state"], runs["reason"], runs["worker"]), ("running", None, "w1"))
             self.assertIn("claimed", runs)
             self.assertEqual(runs["lost_after_seconds"], cluster.lost_after_s)
-            low, = cluster.submit("-p", "3", "true")
+            (low,) = cluster.submit("-p", "3", "true")
             found = self.until(cluster, low, "NoSlot")
             self.assertEqual((found["higher"], found["before"], found["workers"][0]["reason"]), (0, 0, "NoSlot"))
-            high, = cluster.submit("-p", "7", "true")
+            (high,) = cluster.submit("-p", "7", "true")
             found = self.item(cluster, low)
             self.assertEqual((found["reason"], found["higher"], found["before"]), ("Priority", 1, 0))
             self.assertEqual(self.item(cluster, high)["reason"], "NoSlot")
@@ -58,7 +60,9 @@ class Status(unittest.TestCase):
                 self.assertTrue(cluster.client.exists(path.removeprefix(cluster.ensemble.chroot)), path)
             cluster.zkq("queue", "pause", "default")
             found = self.item(cluster, high)
-            self.assertEqual((found["reason"], found["remedy"]), ("QueuePaused", "resume the queue: zkq queue resume default"))
+            self.assertEqual(
+                (found["reason"], found["remedy"]), ("QueuePaused", "resume the queue: zkq queue resume default")
+            )
             cluster.zkq("queue", "resume", "default")
 
             leader.kill()
@@ -87,7 +91,7 @@ class Status(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 1, queues="default,rendr", extra=["--label=zone=eu"])
             cluster.ready(1)
-            task, = cluster.submit("--where", "zoen==eu", "true")
+            (task,) = cluster.submit("--where", "zoen==eu", "true")
             self.assertIn("the label zoen; the existing labels are", self.until(cluster, task, "NoMatch")["remedy"])
             terminal, slave = pty.openpty()
             waiter = subprocess.Popen(cluster.program("zkq") + ["wait", task], stderr=slave, env=cluster.environment)
@@ -98,7 +102,7 @@ class Status(unittest.TestCase):
                 moved = cluster.zkq("migrate", "--to", worker, task)
                 self.assertEqual(moved.returncode, 1, moved.stderr)
                 self.assertIn("worker %s %s" % (worker, why), moved.stderr)
-            free, = cluster.submit("sleep", "1000")
+            (free,) = cluster.submit("sleep", "1000")
             cluster.wait(lambda: cluster.claims("w1"), 20, "it runs")
             cluster.worker("w3", 1)
             cluster.ready(2)
@@ -106,7 +110,9 @@ class Status(unittest.TestCase):
             cluster.wait(lambda: "draining" in cluster.zkq("worker", "list").stdout, 20, "w3 drains")
             self.assertEqual(cluster.zkq("migrate", "--to=w3", free).returncode, 0)
             for command in "show", "explain":
-                self.assertIn("Moves     to w3, when that worker has enough free capacity", cluster.zkq(command, free).stdout)
+                self.assertIn(
+                    "Moves     to w3, when that worker has enough free capacity", cluster.zkq(command, free).stdout
+                )
             self.assertTrue(select.select([terminal], [], [], 60)[0], "zkq wait says nothing")
             self.assertIn("%s: waiting because no worker is suitable: " % task, os.read(terminal, 4096).decode())
             cluster.zkq("cancel", free, task)
@@ -121,7 +127,7 @@ class Status(unittest.TestCase):
             leader = cluster.dispatcher("d1")
             worker = cluster.worker("w1", 1)
             cluster.ready(1)
-            task, = cluster.submit("sleep", "1000")
+            (task,) = cluster.submit("sleep", "1000")
             cluster.wait(cluster.claims, 20, "it runs")
             leader.kill()
             worker.crash(cluster.coordinator_pid("w1"))
@@ -135,7 +141,7 @@ class Status(unittest.TestCase):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
-            waits, = cluster.submit("true")
+            (waits,) = cluster.submit("true")
             token = waits.split(".")[2]
             for text in (token, token[:5], waits[:-4], "last"):
                 self.assertEqual(json.loads(cluster.zkq("show", "--json", text).stdout)["items"][0]["id"], waits, text)
@@ -146,15 +152,21 @@ class Status(unittest.TestCase):
             cluster.worker("w1", 2)
             cluster.ready(1)
             self.assertEqual(cluster.zkq("wait", token[:6]).returncode, 0)
-            self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id,state", token).stdout.split(), [waits, "DONE"])
+            self.assertEqual(
+                cluster.zkq("status", "--no-header", "-o", "id,state", token).stdout.split(), [waits, "DONE"]
+            )
             for command in ("show", "explain", "status", "results", "cancel", "wait", "logs", "update"):
                 for text in ("zzzz", "default.0.zzzz", "default.0.zzzzzzzzzzzz"):
                     done = cluster.zkq(command, *(["-p", "3"] if command == "update" else []), text)
                     self.assertEqual(done.returncode, 125 if command == "wait" else 1)
-                    self.assertRegex(done.stderr, r"^zkq %s: %s: no such task, or its result was removed by retention\n$" % (
-                        command, text))
+                    self.assertRegex(
+                        done.stderr,
+                        r"^zkq %s: %s: no such task, or its result was removed by retention\n$" % (command, text),
+                    )
             self.assertEqual(cluster.zkq("run", "true").returncode, 0)
-            self.assertEqual(cluster.zkq("status", "--no-header", "-o", "name,state", "last").stdout.split(), ["true", "DONE"])
+            self.assertEqual(
+                cluster.zkq("status", "--no-header", "-o", "name,state", "last").stdout.split(), ["true", "DONE"]
+            )
 
     # ---- cost ----
 
@@ -172,7 +184,9 @@ class Status(unittest.TestCase):
         for _ in range(times):
             before = cluster.ensemble.counters()["zk_packets_received"]
             start = time.monotonic()
-            done = subprocess.run(self.command(*arguments), env=environment, cwd=cluster.folder, capture_output=True, check=False)
+            done = subprocess.run(
+                self.command(*arguments), env=environment, cwd=cluster.folder, capture_output=True, check=False
+            )
             seconds.append(time.monotonic() - start)
             requests.append(cluster.ensemble.counters()["zk_packets_received"] - before)
             self.assertEqual(done.returncode, 0, done.stderr)
@@ -213,25 +227,33 @@ class Status(unittest.TestCase):
             self.assertLessEqual(requests, 5 * segments + 50)
             answer = json.loads(cluster.zkq("status", "--json").stdout)
             self.assertEqual((len(answer["items"]), answer["matching"], answer["waiting"]), (count, count, count))
-            self.assertEqual(json.loads(cluster.zkq("explain", "--json", tasks[-1]).stdout)["items"][0]["before"], count - 1)
+            self.assertEqual(
+                json.loads(cluster.zkq("explain", "--json", tasks[-1]).stdout)["items"][0]["before"], count - 1
+            )
             self.assertEqual(len(cluster.children(ROOT + "/queues")), 1)
 
     def test_task_messages(self):
         """A task's message is shown while it runs and in its result. Its content cannot control the terminal."""
-        script = ('printf "frame 17 of 20 \\033[2J\\377\\n" > "$ZKQ_MESSAGE_FILE"; while ! [ -e go ]; do sleep 0.05; done; '
-                  'echo "all 20" > "$ZKQ_MESSAGE_FILE"')
+        script = (
+            'printf "frame 17 of 20 \\033[2J\\377\\n" > "$ZKQ_MESSAGE_FILE"; while ! [ -e go ]; do sleep 0.05; done; '
+            'echo "all 20" > "$ZKQ_MESSAGE_FILE"'
+        )
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             worker = cluster.worker("w1", 1)
             cluster.ready(1)
-            one, = cluster.submit("sh", "-c", script)
-            cluster.wait(lambda: "frame 17 of 20" in cluster.zkq("status", "--no-header").stdout, 15, "status shows the message")
-            line, = cluster.zkq("status", "--no-header").stdout.splitlines()
+            (one,) = cluster.submit("sh", "-c", script)
+            cluster.wait(
+                lambda: "frame 17 of 20" in cluster.zkq("status", "--no-header").stdout, 15, "status shows the message"
+            )
+            (line,) = cluster.zkq("status", "--no-header").stdout.splitlines()
             self.assertRegex(line, r" w1: frame 17 of 20 \\x1b\[2J")
-            self.assertRegex(cluster.zkq("status", "--no-header", "-o", "message", one).stdout, r"^frame 17 of 20 \\x1b\[2J")
+            self.assertRegex(
+                cluster.zkq("status", "--no-header", "-o", "message", one).stdout, r"^frame 17 of 20 \\x1b\[2J"
+            )
             self.assertRegex(cluster.zkq("show", one).stdout, r"(?m)^Message   frame 17 of 20 \\x1b\[2J")
-            listed, = json.loads(cluster.zkq("status", "--json").stdout)["items"]
-            shown, = json.loads(cluster.zkq("show", "--json", one).stdout)["items"]
+            (listed,) = json.loads(cluster.zkq("status", "--json").stdout)["items"]
+            (shown,) = json.loads(cluster.zkq("show", "--json", one).stdout)["items"]
             self.assertEqual(listed["message"], "frame 17 of 20 \x1b[2J\ufffd")
             self.assertEqual(shown["message"], listed["message"])
             with open(worker.work_dir + "/go", "w", encoding="ascii"):
@@ -260,7 +282,10 @@ class Status(unittest.TestCase):
                 seconds = []
                 for _ in range(7):
                     start = time.monotonic()
-                    subprocess.run([*OPTIONS.wrap.split(), os.path.join(OPTIONS.build, program), "--version"], check=True,
-                                   stdout=subprocess.DEVNULL)
+                    subprocess.run(
+                        [*OPTIONS.wrap.split(), os.path.join(OPTIONS.build, program), "--version"],
+                        check=True,
+                        stdout=subprocess.DEVNULL,
+                    )
                     seconds.append(time.monotonic() - start)
                 stories.report_figure(program + " --version", 1000 * min(seconds), "ms", 20)

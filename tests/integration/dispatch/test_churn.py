@@ -19,16 +19,27 @@ EVERY_S = 2
 DRAIN_S = 120
 LIMIT, LICENCES = 3, 2
 # What tasks ask for, and how many of a hundred ask for that.
-REQUESTS = ((30, {}), (15, {"cpus": 2}), (10, {"cpus": 0.5}), (10, {"resources": {"licence": 1}}),
-          (5, {"cpus": 2, "resources": {"licence": 0.5}}), (10, {"where": "zone==a"}),
-          (5, {"where": "zone==b && ssd", "not_on": ["w1"]}), (5, {"group": "one"}), (5, {"group": "two"}), (5, {"spread": {"zone": 4}}))
+REQUESTS = (
+    (30, {}),
+    (15, {"cpus": 2}),
+    (10, {"cpus": 0.5}),
+    (10, {"resources": {"licence": 1}}),
+    (5, {"cpus": 2, "resources": {"licence": 0.5}}),
+    (10, {"where": "zone==a"}),
+    (5, {"where": "zone==b && ssd", "not_on": ["w1"]}),
+    (5, {"group": "one"}),
+    (5, {"group": "two"}),
+    (5, {"spread": {"zone": 4}}),
+)
 
 
 def tasks(rng, count, limited):
     """limited: so many name a limit and take a while, so that there is work for long enough."""
     requests = rng.choices([request for _, request in REQUESTS], [share for share, _ in REQUESTS], k=count - limited)
-    made = [{"priority": rng.randint(3, 7), **({"argv": ["true"]} if rng.random() < 0.15 else {"noop": True}), **request}
-            for request in requests]
+    made = [
+        {"priority": rng.randint(3, 7), **({"argv": ["true"]} if rng.random() < 0.15 else {"noop": True}), **request}
+        for request in requests
+    ]
     made += [{"argv": ["sleep", "0.3"], "limits": {"db": LIMIT}} for _ in range(limited)]
     rng.shuffle(made)
     return made
@@ -41,8 +52,8 @@ class Fleet:
         self.cluster, self.rng = cluster, rng
         self.names = ["w%d" % number for number in range(1, count + 1)]
         self.workers = {}
-        self.leaving = {}       # name: when it was asked to
-        self.done = {}          # what has been done to workers: how often
+        self.leaving = {}  # name: when it was asked to
+        self.done = {}  # what has been done to workers: how often
         for name in self.names:
             self.start(name)
 
@@ -81,10 +92,16 @@ class Fleet:
             if code is None and time.monotonic() - since < DRAIN_S:
                 continue
             # Not those of a life of before that was killed: if it had no time to give them back, the leader does.
-            claims = [claim for life in re.findall(r"registered as incarnation (\w+)", self.workers[name].log())
-                      for claim in self.cluster.children("%s/assign/%s.%s" % (stories.ROOT, name, life)) if claim[:1].isdigit()]
+            claims = [
+                claim
+                for life in re.findall(r"registered as incarnation (\w+)", self.workers[name].log())
+                for claim in self.cluster.children("%s/assign/%s.%s" % (stories.ROOT, name, life))
+                if claim[:1].isdigit()
+            ]
             if code != 0 or claims:
-                raise AssertionError("drain of %s after %d s: exit %s, claims %s" % (name, time.monotonic() - since, code, claims[:5]))
+                raise AssertionError(
+                    "drain of %s after %d s: exit %s, claims %s" % (name, time.monotonic() - since, code, claims[:5])
+                )
             del self.leaving[name]
             self.start(name)
 

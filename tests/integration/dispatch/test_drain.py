@@ -29,9 +29,12 @@ class Drain(unittest.TestCase):
             cluster.dispatcher("d1")
             first = cluster.worker("w1", 1)
             cluster.ready(1)
-            task = noting(ledger, '[ -e "$1.work" ] && exit 0; while :; do sleep 0.05; done',
-                          first='trap "echo saved > $1.work; exit 1" USR1')
-            one, = cluster.submit_many([dict(task, warn_signal="USR1")])
+            task = noting(
+                ledger,
+                '[ -e "$1.work" ] && exit 0; while :; do sleep 0.05; done',
+                first='trap "echo saved > $1.work; exit 1" USR1',
+            )
+            (one,) = cluster.submit_many([dict(task, warn_signal="USR1")])
             cluster.wait(ledger.lines, 20, "the task runs")
             self.worker_command(cluster, "drain", "--mode=requeue", "--reason=new disk", "--wait", "w1")
             self.assertEqual(cluster.state(one), "waiting")
@@ -44,7 +47,7 @@ class Drain(unittest.TestCase):
             self.assertEqual(cluster.result(one)["state"], "done")
             self.assertEqual([line[1] for line in ledger.lines()], ["w1", "w2"])
             self.worker_command(cluster, "drain", "w2")
-            two, = cluster.submit_many([noting(ledger, "exit 0")])
+            (two,) = cluster.submit_many([noting(ledger, "exit 0")])
             self.worker_command(cluster, "resume", "w1")
             self.worker_command(cluster, "resume", "w1", code=1)
             self.assertEqual(cluster.result(two)["worker"], "w1")
@@ -59,8 +62,9 @@ class Drain(unittest.TestCase):
             cluster.dispatcher("d1")
             leaving = cluster.worker("w1", 1)
             cluster.ready(1)
-            one, = cluster.submit_many([noting(ledger, '[ -e "$1.go" ] || while :; do sleep 0.1; done',
-                                               first='trap "" TERM')])
+            (one,) = cluster.submit_many(
+                [noting(ledger, '[ -e "$1.go" ] || while :; do sleep 0.1; done', first='trap "" TERM')]
+            )
             cluster.wait(ledger.lines, 20, "the task runs")
             leaving.expected = True
             self.worker_command(cluster, "drain", "--mode=kill", "--then=exit", "--wait", "w1")
@@ -84,7 +88,7 @@ class Health(unittest.TestCase):
             why = "health command: the fan stands still"
             cluster.wait(lambda: why in cluster.zkq("worker", "list").stdout, 20, "the list says why")
             self.assertIn(why, cluster.zkq("doctor", "--dry-run").stdout)
-            one, = cluster.submit("true")
+            (one,) = cluster.submit("true")
             cluster.worker("w2", 1)
             self.assertEqual(cluster.result(one)["worker"], "w2")
             cluster.judge([one], {"done"})

@@ -12,7 +12,7 @@ from harness.stories import Cluster, Ledger
 SLOTS = 2
 ROUNDS = 5
 TASK_S = 0.1
-BETWEEN = 30        # starts, from one round to the next
+BETWEEN = 30  # starts, from one round to the next
 
 
 def starts(worker):
@@ -25,7 +25,7 @@ class Priority(unittest.TestCase):
         """Returns the id of a new task of priority 9, and the place in which it starts, counted from its acceptance."""
         goal = len(starts(worker)) + BETWEEN
         cluster.wait(lambda: len(starts(worker)) >= goal, 60, "%d starts" % goal)
-        high, = cluster.submit_many([task(9)])
+        (high,) = cluster.submit_many([task(9)])
         started_before = len(starts(worker))
         cluster.result(high)
         return high, 1 + starts(worker).index(high) - started_before
@@ -41,7 +41,7 @@ class Priority(unittest.TestCase):
             task = {"argv": ["sh", "-c", script, ledger.path]}
             low = cluster.submit_many([dict(task, priority=2)] * 500)
             cluster.wait(lambda: len(ledger.lines()) == SLOTS, 30, "all slots are busy")
-            high, = cluster.submit_many([dict(task, priority=9)])
+            (high,) = cluster.submit_many([dict(task, priority=9)])
             # After the leader has cancelled a task that was submitted later, it also knows the urgent one.
             self.assertEqual(cluster.zkq("cancel", *cluster.submit("true")).returncode, 0)
             for ended in range(SLOTS + 1):
@@ -50,7 +50,7 @@ class Priority(unittest.TestCase):
                 cluster.wait(lambda: len(ledger.lines()) > SLOTS + ended, 30, "the next task starts")
             order = [line[0] for line in ledger.lines()]
             self.assertIn(high, order[SLOTS:])
-            self.assertEqual([one for one in order[SLOTS:] if one != high], low[SLOTS:2 * SLOTS])
+            self.assertEqual([one for one in order[SLOTS:] if one != high], low[SLOTS : 2 * SLOTS])
 
     @stories.slow
     @stories.timed
@@ -62,10 +62,13 @@ class Priority(unittest.TestCase):
 
             def task(priority):
                 return {"argv": ["sleep", str(TASK_S)], "priority": priority}
+
             low = cluster.submit_many([task(2) for _ in range(3000)])
             highs, places = zip(*[self.one_round(cluster, worker, task) for _ in range(ROUNDS)])
             # About ten messages lie between acceptance and start, and other tasks start meanwhile on a slow machine.
-            stories.report_figure("place in which an urgent task starts, worst of %d" % ROUNDS, max(places), "", SLOTS + 1)
+            stories.report_figure(
+                "place in which an urgent task starts, worst of %d" % ROUNDS, max(places), "", SLOTS + 1
+            )
             # First in, first out inside a priority: two slots may swap neighbours.
             order = [one for one in starts(worker) if one not in highs]
             place = {one: i for i, one in enumerate(low)}
@@ -79,8 +82,12 @@ class Priority(unittest.TestCase):
             cluster.ready(0)
             wanted = []
             for priority in (0, 5, 9, 3, 7):
-                ids = cluster.submit_many([{"argv": ["sh", "-c", 'echo "$ZKQ_ID" >> "$1"', "sh", ledger.path],
-                                            "priority": priority} for _ in range(20)])
+                ids = cluster.submit_many(
+                    [
+                        {"argv": ["sh", "-c", 'echo "$ZKQ_ID" >> "$1"', "sh", ledger.path], "priority": priority}
+                        for _ in range(20)
+                    ]
+                )
                 wanted.append((priority, ids))
             cluster.worker("w1", 1)
             cluster.wait_ended(100, 60)

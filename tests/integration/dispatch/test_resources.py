@@ -7,8 +7,10 @@ import unittest
 from harness.stories import Cluster, Ledger
 
 SLOTS = 4
-SCRIPT = ('echo "+ $ZKQ_ID $ZKQ_CPUS ${ZKQ_RES_GPU:--} ${ZKQ_RES_LICENCE:--}" >> "$1"; sleep 0.1;'
-          ' echo "- $ZKQ_ID $ZKQ_CPUS ${ZKQ_RES_GPU:--} ${ZKQ_RES_LICENCE:--}" >> "$1"')
+SCRIPT = (
+    'echo "+ $ZKQ_ID $ZKQ_CPUS ${ZKQ_RES_GPU:--} ${ZKQ_RES_LICENCE:--}" >> "$1"; sleep 0.1;'
+    ' echo "- $ZKQ_ID $ZKQ_CPUS ${ZKQ_RES_GPU:--} ${ZKQ_RES_LICENCE:--}" >> "$1"'
+)
 
 
 class Resources(unittest.TestCase):
@@ -35,8 +37,13 @@ class Resources(unittest.TestCase):
             cluster.worker("w1", SLOTS, extra=["--resource=gpu[0,1]", "--resource=licence(3)", "--label=zone=eu"])
             cluster.ready(1)
             argv = ["sh", "-c", SCRIPT, "sh", ledger.path]
-            kinds = [{}, {"cpus": 2, "resources": {"licence": 1.5}}, {"cpus": 0.5, "resources": {"gpu": 0.5}},
-                     {"resources": {"gpu": 1}}, {"cpus": 3, "resources": {"gpu": 2, "licence": 1}}]
+            kinds = [
+                {},
+                {"cpus": 2, "resources": {"licence": 1.5}},
+                {"cpus": 0.5, "resources": {"gpu": 0.5}},
+                {"resources": {"gpu": 1}},
+                {"cpus": 3, "resources": {"gpu": 2, "licence": 1}},
+            ]
             ids = cluster.submit_many([{"argv": argv, **kinds[i % len(kinds)]} for i in range(60)])
             cluster.wait(lambda: len(ledger.lines()) > 30, 60, "some have run")
             os.kill(cluster.coordinator_pid("w1"), signal.SIGKILL)
@@ -45,6 +52,7 @@ class Resources(unittest.TestCase):
 
             def listed():
                 return cluster.zkq("worker", "list", "-o", "resources,labels").stdout
+
             cluster.wait(lambda: "gpu 0/2, licence 0/3, mem " in listed(), 20, "all resources are free")
             self.assertIn("zone=eu", listed())
             cluster.judge(ids, {"done"})

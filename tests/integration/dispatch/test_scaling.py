@@ -19,15 +19,18 @@ class Scaling(unittest.TestCase):
         with Cluster() as cluster:
             leader = cluster.dispatcher("d1")
             cluster.ready(0)
-            held, = cluster.submit("--hold", "true")
+            (held,) = cluster.submit("--hold", "true")
             cluster.submit("--after", held, "true")
             cluster.submit("--start-at=1h", "true")
             cluster.submit_many([{"argv": ["true"], "mutex": ["db"]}] * 5 + [{"argv": ["true"], "cpus": 2}] * 3)
             self.assertEqual(slots_wanted(cluster), 7)
             candidate = cluster.root + "/candidates/" + cluster.candidates()[0]
             address = cluster.wait(lambda: cluster.record(candidate).get("http"), 20, "the leader has an address")
-            cluster.wait(lambda: daemonhttp.metrics_of(address).get('zkq_queue_slots_wanted{queue="default"}') == 7, 20,
-                         "the metric has the same value")
+            cluster.wait(
+                lambda: daemonhttp.metrics_of(address).get('zkq_queue_slots_wanted{queue="default"}') == 7,
+                20,
+                "the metric has the same value",
+            )
             self.assertEqual(leader.terminate(), 0)
             worker = cluster.worker("w1", 5)
             cluster.wait(lambda: slots_wanted(cluster) == 2, 20, "five of the seven slots fit")
@@ -35,7 +38,9 @@ class Scaling(unittest.TestCase):
             worker = cluster.worker("w2", 5, extra=["--idle-exit=1s"])
             worker.expected = True
             self.assertEqual(worker.process.wait(60), 0)
-            self.assertEqual(cluster.children(cluster.root + "/workers") + cluster.children(cluster.root + "/drain"), [])
+            self.assertEqual(
+                cluster.children(cluster.root + "/workers") + cluster.children(cluster.root + "/drain"), []
+            )
             self.assertEqual(slots_wanted(cluster), 7)
 
     def test_scaler(self):
@@ -44,14 +49,33 @@ class Scaling(unittest.TestCase):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
-            start = 'exec zkq-worker --slots=2 --idle-exit=2s %s --state-dir="$PWD/$1" --name="$1"' % " ".join(stories.USER)
-            cluster.daemons.append(Daemon("scaler", [SCALER, "default", "2", "3", "sh", "-c", start, "sh"],
-                                          dict(cluster.environment, INTERVAL="0.3"), cluster.folder))
+            start = 'exec zkq-worker --slots=2 --idle-exit=2s %s --state-dir="$PWD/$1" --name="$1"' % " ".join(
+                stories.USER
+            )
+            cluster.daemons.append(
+                Daemon(
+                    "scaler",
+                    [SCALER, "default", "2", "3", "sh", "-c", start, "sh"],
+                    dict(cluster.environment, INTERVAL="0.3"),
+                    cluster.folder,
+                )
+            )
             ids = []
             for tasks, running, workers in (3, 3, 2), (9, 6, 3):
                 ledger = Ledger(cluster.folder, "ledger%d" % tasks)
-                ids += cluster.submit_many([{"argv": [
-                    "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; until [ -e "$0.go" ]; do sleep 0.1; done', ledger.path]}] * tasks)
+                ids += cluster.submit_many(
+                    [
+                        {
+                            "argv": [
+                                "sh",
+                                "-c",
+                                'echo $ZKQ_WORKER >> "$0"; until [ -e "$0.go" ]; do sleep 0.1; done',
+                                ledger.path,
+                            ]
+                        }
+                    ]
+                    * tasks
+                )
                 cluster.wait(lambda: len(ledger.lines()) == running, 60, "%d tasks run" % running)
                 self.assertEqual(slots_wanted(cluster), tasks - running)
                 with open(ledger.path + ".go", "w", encoding="ascii"):

@@ -29,13 +29,13 @@ class Sharing(unittest.TestCase):
     def test_foreign_limit_name(self):
         with Cluster() as cluster:
             self.start(cluster)
-            holder, = cluster.submit("--limit=db:1", "--idempotency-key=k", "sleep", "600")
+            (holder,) = cluster.submit("--limit=db:1", "--idempotency-key=k", "sleep", "600")
             cluster.wait(cluster.claims, 20, "the first task is assigned")
             self.zkq(cluster, "submit", "--wait", "-Q", "other", "--limit=db:1", "--idempotency-key=k", "true")
             self.assertRegex(self.zkq(cluster, "limit", "list"), r"db +default +1 +1 +\(tasks\)")
 
             self.zkq(cluster, "limit", "set", "db", "1")
-            waiting, = cluster.submit("-Q", "other", "--limit=db:1", "true")
+            (waiting,) = cluster.submit("-Q", "other", "--limit=db:1", "true")
             explained = json.loads(self.zkq(cluster, "explain", "--json", waiting))["items"][0]
             self.assertEqual(explained["limits"], [{"name": "db", "running": 1, "max": 1}])
             self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
@@ -58,11 +58,17 @@ class Sharing(unittest.TestCase):
         """One queue has all the schedules and idempotency keys that it may have."""
         with Cluster() as cluster:
             self.start(cluster)
-            text = "schedules:\n" + "".join("  s%d: {at: '@yearly', tz: UTC, shell: echo}\n" % number for number in range(1000))
+            text = "schedules:\n" + "".join(
+                "  s%d: {at: '@yearly', tz: UTC, shell: echo}\n" % number for number in range(1000)
+            )
             self.assertEqual(cluster.zkq("cron", "apply", "-", text=text, seconds=120).returncode, 0)
-            self.assertIn("maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr)
+            self.assertIn(
+                "maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr
+            )
             lines = "".join('{"noop":true,"idempotency_key":"%01000d"}\n' % number for number in range(20000))
-            self.assertIn("no room for more idempotency keys", cluster.zkq("submit", "--stream=-", text=lines, seconds=600).stderr)
+            self.assertIn(
+                "no room for more idempotency keys", cluster.zkq("submit", "--stream=-", text=lines, seconds=600).stderr
+            )
             self.zkq(cluster, "cron", "set", "-Q", "other", "extra", "--at=@yearly", "true")
             self.zkq(cluster, "submit", "--wait", "-Q", "other", "--idempotency-key=%01000d" % 0, "true")
 
@@ -71,12 +77,16 @@ class Sharing(unittest.TestCase):
         with Cluster() as cluster:
             self.start(cluster)
             own = [make_digest_acl("team", "secret", all=True)]
-            task, = cluster.submit("--hold", "true")
-            name, = [name for name in cluster.children(QUEUE + "/tasks/0") if not name.startswith("c.")]
+            (task,) = cluster.submit("--hold", "true")
+            (name,) = [name for name in cluster.children(QUEUE + "/tasks/0") if not name.startswith("c.")]
             nails = cluster.client.transaction()
-            nails.create(QUEUE + "/inbox/nailed", b'{"argv":["true"]}', acl=own + [make_acl("world", "anyone", create=True)])
+            nails.create(
+                QUEUE + "/inbox/nailed", b'{"argv":["true"]}', acl=own + [make_acl("world", "anyone", create=True)]
+            )
             nails.create(QUEUE + "/inbox/nailed/child", acl=own)
-            nails.create("%s/tasks/0/%s" % (QUEUE, name.replace(task.split(".")[2], "n" * 12)), b'{"argv":["true"]}', acl=own)
+            nails.create(
+                "%s/tasks/0/%s" % (QUEUE, name.replace(task.split(".")[2], "n" * 12)), b'{"argv":["true"]}', acl=own
+            )
             self.assertTrue(all(isinstance(path, str) for path in nails.commit()))
             cluster.client.create(QUEUE + "/inbox/next", b'{"argv":["true"]}')
             cluster.wait(lambda: cluster.record(QUEUE + "/moved/x/next"), 20, "the next task leaves the inbox")
@@ -101,7 +111,9 @@ class Sharing(unittest.TestCase):
         tasks = []
         for queue in "default", "other":
             marker = "%s/started-%s" % (cluster.folder, queue)
-            tasks += cluster.submit("-Q", queue, "sh", "-c", "test -e %s || { touch %s; sleep 600; }" % (marker, marker))
+            tasks += cluster.submit(
+                "-Q", queue, "sh", "-c", "test -e %s || { touch %s; sleep 600; }" % (marker, marker)
+            )
             cluster.wait(lambda: os.path.exists(marker), 20, "the task starts")
         return tasks
 
@@ -129,11 +141,11 @@ class Sharing(unittest.TestCase):
     def test_unwritable_job_record(self):
         with Cluster() as cluster:
             self.start(cluster)
-            blocked, = cluster.submit("--hold", "--array=1-2", "sleep", "600")
+            (blocked,) = cluster.submit("--hold", "--array=1-2", "sleep", "600")
             cluster.client.set_acls(QUEUE + "/jobs/" + blocked.split(".")[2], READ_ONLY)
             self.zkq(cluster, "release", blocked)
             cluster.wait(cluster.claims, 20, "the first job starts")
-            job, = cluster.submit("-Q", "other", "--array=1-2", "sleep", "600")
+            (job,) = cluster.submit("-Q", "other", "--array=1-2", "sleep", "600")
             path = ROOT + "/queues/other/jobs/" + job.split(".")[2]
             cluster.wait(lambda: cluster.record(path).get("counts", {}).get("running"), 20, "its progress is written")
 
@@ -150,13 +162,18 @@ class Sharing(unittest.TestCase):
             self.assertEqual(findings(), ["QuotaMissing"])
             cluster.client.add_auth("digest", "admin:secret")
             limits = b"count=-1,bytes=-1=;byteHardLimit=1000000;countHardLimit=-1"
-            paths = ["/zookeeper/quota%s/queues/%s/%s/zookeeper_limits" % (ROOT, queue, child)
-                     for queue in ("default", "other") for child in SUBMITTED]
+            paths = [
+                "/zookeeper/quota%s/queues/%s/%s/zookeeper_limits" % (ROOT, queue, child)
+                for queue in ("default", "other")
+                for child in SUBMITTED
+            ]
             for path in paths:
                 cluster.client.create(path, limits, makepath=True)
             self.assertEqual(findings(), ["QuotasOk", "QuotaUnprotected"])
             for path in paths:
-                cluster.client.set_acls(path, [make_digest_acl("admin", "secret", all=True), make_acl("world", "anyone", read=True)])
+                cluster.client.set_acls(
+                    path, [make_digest_acl("admin", "secret", all=True), make_acl("world", "anyone", read=True)]
+                )
             self.assertEqual(findings(), ["QuotasOk"])
             cluster.client.create("/zookeeper/quota%s/zookeeper_limits" % QUEUE, limits)
             self.assertEqual(findings(), ["QuotaTooWide", "QuotaUnprotected"])

@@ -21,24 +21,28 @@ from harness.stories import Dispatcher, Store, Worker
 
 DISPATCHERS = ("d1", "d2")
 WORKERS = ("w1", "w2", "w3")
-STORES = ("st1", "st2")     # on one directory
-FREEZABLE_WORKER = "w2"     # its state directory is on a disk image if a planned fault needs that
+STORES = ("st1", "st2")  # on one directory
+FREEZABLE_WORKER = "w2"  # its state directory is on a disk image if a planned fault needs that
 ZONES = {"w1": "a", "w2": "b", "w3": "a"}
 SLOTS = 5
 TICK_MS = 200
-SERVER_DISK = "192m"    # of the server with a small disk
-WORKER_DISK = "64m"     # what is filled in a moment, and never by the output of all loud tasks
+SERVER_DISK = "192m"  # of the server with a small disk
+WORKER_DISK = "64m"  # what is filled in a moment, and never by the output of all loud tasks
 # The log of a server that comes back must have no hole: it gets what it missed, never a snapshot; and nothing is
 # purged.
-WHOLE_LOGS = ("-Dzookeeper.commitLogCount=1000000", "-Dzookeeper.snapshotSizeFactor=1", "-Dzookeeper.snapCount=1000000000",
-              "-XX:TieredStopAtLevel=1")
+WHOLE_LOGS = (
+    "-Dzookeeper.commitLogCount=1000000",
+    "-Dzookeeper.snapshotSizeFactor=1",
+    "-Dzookeeper.snapCount=1000000000",
+    "-XX:TieredStopAtLevel=1",
+)
 
 
 class History:
     """Appends the lines of one run."""
 
     def __init__(self, path):
-        self.file = open(path, "a", encoding="utf-8")   # pylint: disable=consider-using-with
+        self.file = open(path, "a", encoding="utf-8")  # pylint: disable=consider-using-with
         self.lock = threading.Lock()
         self.last = 0
         self.lines = []
@@ -49,8 +53,15 @@ class History:
             return self.last
 
     def tell(self, who, op, event, n, **more):
-        line = {"boottime": time.clock_gettime_ns(time.CLOCK_BOOTTIME), "walltime": time.time_ns(), "who": who, "op": op,
-                "type": event, "n": n, **more}
+        line = {
+            "boottime": time.clock_gettime_ns(time.CLOCK_BOOTTIME),
+            "walltime": time.time_ns(),
+            "who": who,
+            "op": op,
+            "type": event,
+            "n": n,
+            **more,
+        }
         with self.lock:
             self.lines.append(line)
             self.file.write(json.dumps(line) + "\n")
@@ -68,8 +79,8 @@ class LogWatch:
 
     def __init__(self, servers):
         self.servers = servers
-        self.holders = {}       # (zxid, checksum): numbers of the servers that have had it
-        self.at = {}            # file: how far it is read
+        self.holders = {}  # (zxid, checksum): numbers of the servers that have had it
+        self.at = {}  # file: how far it is read
         self.lock = threading.Lock()
         self.closing = threading.Event()
         self.thread = threading.Thread(target=self._run, daemon=True)
@@ -90,7 +101,7 @@ class LogWatch:
                     try:
                         self._read(server.number, path)
                     except OSError:
-                        pass    # it is being removed
+                        pass  # it is being removed
 
     def _read(self, number, path):
         with open(path, "rb") as file:
@@ -99,9 +110,9 @@ class LogWatch:
         at = 0
         while at + 12 <= len(data):
             checksum, size = struct.unpack_from(">qi", data, at)
-            if size <= 0 or data[at + 12 + size:at + 13 + size] != b"B":
+            if size <= 0 or data[at + 12 + size : at + 13 + size] != b"B":
                 break
-            zxid, = struct.unpack_from(">q", data, at + 12 + 12)
+            (zxid,) = struct.unpack_from(">q", data, at + 12 + 12)
             self.holders.setdefault((zxid, checksum), set()).add(number)
             at += 13 + size
         self.at[path] = self.at.get(path, 16) + at
@@ -140,12 +151,19 @@ class WiredEnsemble(zkserver.Ensemble):
                 if peer is not server:
                     self.peers[server.number, peer.number] = (
                         Forwarder(lambda peer=peer: (peer.address, peer.quorum_port), peer.address),
-                        Forwarder(lambda peer=peer: (peer.address, peer.election_port), peer.address,
-                                  lambda server=server, peer=peer: [self.election_addresses(server, peer)]))
+                        Forwarder(
+                            lambda peer=peer: (peer.address, peer.election_port),
+                            peer.address,
+                            lambda server=server, peer=peer: [self.election_addresses(server, peer)],
+                        ),
+                    )
 
     def election_addresses(self, server, peer):
         """A server tells the peer it calls under which address it is called back: that must be the forwarder's, too."""
-        return (("%s:%d" % (server.address, server.election_port)).encode(), self.peers[peer.number, server.number][1].endpoint.encode())
+        return (
+            ("%s:%d" % (server.address, server.election_port)).encode(),
+            self.peers[peer.number, server.number][1].endpoint.encode(),
+        )
 
     def peer_ports(self, server, peer):
         if server is peer:
@@ -163,7 +181,7 @@ class WiredEnsemble(zkserver.Ensemble):
         self.watch = LogWatch(self.servers)
 
     def start_server(self, server):
-        with self.lock:     # two faults may both want it back
+        with self.lock:  # two faults may both want it back
             if not server.alive():
                 super().start_server(server)
 
@@ -171,7 +189,9 @@ class WiredEnsemble(zkserver.Ensemble):
         if self.watch:
             self.watch.stop()
         self.halt()
-        for forwarder in [one for pair in self.peers.values() for one in pair] + [one for link in self.links.values() for one in link]:
+        for forwarder in [one for pair in self.peers.values() for one in pair] + [
+            one for link in self.links.values() for one in link
+        ]:
             forwarder.stop()
 
     def restore(self):
@@ -190,8 +210,10 @@ class WiredEnsemble(zkserver.Ensemble):
     def link(self, name):
         """The forwarders of one daemon, to each of the servers."""
         if name not in self.links:
-            self.links[name] = [Forwarder(lambda server=server: (server.address, server.port), server.address)
-                                for server in self.servers]
+            self.links[name] = [
+                Forwarder(lambda server=server: (server.address, server.port), server.address)
+                for server in self.servers
+            ]
         return self.links[name]
 
     def hosts(self, name):
@@ -199,7 +221,9 @@ class WiredEnsemble(zkserver.Ensemble):
 
     def heal(self):
         """Every connection as if nothing had been, every server running."""
-        for forwarder in [one for pair in self.peers.values() for one in pair] + [one for link in self.links.values() for one in link]:
+        for forwarder in [one for pair in self.peers.values() for one in pair] + [
+            one for link in self.links.values() for one in link
+        ]:
             forwarder.forward()
         for server in self.servers:
             if server.alive() and server.paused:
@@ -210,8 +234,12 @@ class WiredEnsemble(zkserver.Ensemble):
 
 def mount(folder, size):
     """A small disk at folder; whether that is possible here."""
-    return subprocess.run(["mount", "-t", "tmpfs", "-o", "size=" + size, "none", folder], capture_output=True,
-                          check=False).returncode == 0
+    return (
+        subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", "size=" + size, "none", folder], capture_output=True, check=False
+        ).returncode
+        == 0
+    )
 
 
 def children(pid):
@@ -234,7 +262,10 @@ def listening_port(pid):
             sockets.add(os.readlink(path))
     with open("/proc/net/tcp", encoding="ascii") as file:
         rows = map(str.split, file)
-        return next((int(row[1].partition(":")[2], 16) for row in rows if row[3] == "0A" and "socket:[%s]" % row[9] in sockets), 1)
+        return next(
+            (int(row[1].partition(":")[2], 16) for row in rows if row[3] == "0A" and "socket:[%s]" % row[9] in sockets),
+            1,
+        )
 
 
 def preload():
@@ -252,14 +283,16 @@ class Arena(stories.Cluster):
         self.history = History(folder + "/history.jsonl")
         self.ledger = folder + "/ledger"
         self.environment["ZKQ_ZK"] = ensemble.hosts("cli")
-        self.now = {}           # name: the daemon that bears it
-        self.boots = {}         # worker: file with another boot id
+        self.now = {}  # name: the daemon that bears it
+        self.boots = {}  # worker: file with another boot id
         self.lock = threading.RLock()
         self.mounted = []
-        self.freezable = None   # mount point of the disk image
+        self.freezable = None  # mount point of the disk image
         self.ended = False
         # Clients and workers reach each store through one of these.
-        self.store_links = {name: Forwarder(lambda name=name: ("127.0.0.1", listening_port(self.now[name].pid))) for name in STORES}
+        self.store_links = {
+            name: Forwarder(lambda name=name: ("127.0.0.1", listening_port(self.now[name].pid))) for name in STORES
+        }
 
     # ---- daemons ----
 
@@ -271,28 +304,64 @@ class Arena(stories.Cluster):
             return self.environment
         with open(self.clock_file(name), "w", encoding="ascii") as file:
             file.write("+0\n")
-        return dict(self.environment, LD_PRELOAD=preload(), FAKETIME_TIMESTAMP_FILE=self.clock_file(name), FAKETIME_NO_CACHE="1",
-                    FAKETIME_DONT_FAKE_MONOTONIC="1", ASAN_OPTIONS=self.environment["ASAN_OPTIONS"] + ":verify_asan_link_order=0")
+        return dict(
+            self.environment,
+            LD_PRELOAD=preload(),
+            FAKETIME_TIMESTAMP_FILE=self.clock_file(name),
+            FAKETIME_NO_CACHE="1",
+            FAKETIME_DONT_FAKE_MONOTONIC="1",
+            ASAN_OPTIONS=self.environment["ASAN_OPTIONS"] + ":verify_asan_link_order=0",
+        )
 
     def command(self, name):
-        common = ["--zk=" + self.ensemble.hosts(name), "--root=" + self.root, "--session-timeout=%gs" % self.session_s, "-v"]
+        common = [
+            "--zk=" + self.ensemble.hosts(name),
+            "--root=" + self.root,
+            "--session-timeout=%gs" % self.session_s,
+            "-v",
+        ]
         if name in STORES:
-            return self.program("zkq-store") + common + ["--open", "--directory=%s/state-store" % self.folder, "--http-address=127.0.0.1:0",
-                                                         "--announce-address=" + self.store_links[name].endpoint]
+            return (
+                self.program("zkq-store")
+                + common
+                + [
+                    "--open",
+                    "--directory=%s/state-store" % self.folder,
+                    "--http-address=127.0.0.1:0",
+                    "--announce-address=" + self.store_links[name].endpoint,
+                ]
+            )
         common.append("--name=" + name)
         if name in DISPATCHERS:
             return self.program("zkq-dispatcher") + common + ["--open"]
-        return self.program("zkq-worker") + common + [
-            "--slots=%d" % SLOTS, "--resource=licence(2)", "--label=zone=" + ZONES[name], "--lost-after=%gs" % self.lost_after_s, "--state-dir=%s/state-%s" % (self.folder, name),
-            "--work-dir=%s/work-%s" % (self.folder, name)] + stories.USER
+        return (
+            self.program("zkq-worker")
+            + common
+            + [
+                "--slots=%d" % SLOTS,
+                "--resource=licence(2)",
+                "--label=zone=" + ZONES[name],
+                "--lost-after=%gs" % self.lost_after_s,
+                "--state-dir=%s/state-%s" % (self.folder, name),
+                "--work-dir=%s/work-%s" % (self.folder, name),
+            ]
+            + stories.USER
+        )
 
     def before(self, name):
         """A machine that has started anew has another boot id; only its worker sees it."""
         if name not in self.boots:
             return []
         # systemd-nspawn covers the boot id with a deleted file, on which nothing can be mounted.
-        return ["unshare", "-m", "sh", "-c", 'umount "$0" 2>/dev/null; mount --bind "$1" "$0" && shift && exec "$@"',
-                "/proc/sys/kernel/random/boot_id", self.boots[name]]
+        return [
+            "unshare",
+            "-m",
+            "sh",
+            "-c",
+            'umount "$0" 2>/dev/null; mount --bind "$1" "$0" && shift && exec "$@"',
+            "/proc/sys/kernel/random/boot_id",
+            self.boots[name],
+        ]
 
     def start(self, name):
         """Starts the daemon of that name unless it runs."""
@@ -305,7 +374,12 @@ class Arena(stories.Cluster):
                 for folder in ("work-", "state-"):
                     os.makedirs(self.folder + "/" + folder + name, exist_ok=True)
                 state = "%s/state-%s" % (self.folder, name)
-                if "disk" in self.needs and name == WORKERS[-1] and state not in self.mounted and mount(state, WORKER_DISK):
+                if (
+                    "disk" in self.needs
+                    and name == WORKERS[-1]
+                    and state not in self.mounted
+                    and mount(state, WORKER_DISK)
+                ):
                     self.mounted.append(state)
                 if "image" in self.needs and name == FREEZABLE_WORKER and not self.freezable and diskimage.mount(state):
                     self.mounted.append(state)
@@ -334,8 +408,11 @@ class Arena(stories.Cluster):
 
     def fell(self):
         """The daemons that ended though nobody asked them to."""
-        return ["%s ended by itself with %d" % (daemon.name, daemon.process.returncode) for daemon in self.daemons
-                if not daemon.expected and not daemon.alive()]
+        return [
+            "%s ended by itself with %d" % (daemon.name, daemon.process.returncode)
+            for daemon in self.daemons
+            if not daemon.expected and not daemon.alive()
+        ]
 
     def leader_name(self):
         leader = self.leader()

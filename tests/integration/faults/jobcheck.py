@@ -31,7 +31,13 @@ def check_size(job):
 
 
 def check_limit(job):
-    changes = [(zxid, step) for member in job.members.values() for claim in member.claims for zxid, step in zip(claim, (1, -1)) if zxid]
+    changes = [
+        (zxid, step)
+        for member in job.members.values()
+        for claim in member.claims
+        for zxid, step in zip(claim, (1, -1))
+        if zxid
+    ]
     claimed = 0
     for zxid, step in sorted(changes) if all(job.limits) else ():
         claimed += step
@@ -46,8 +52,12 @@ def check_order(job):
         if number == job.asked.get("final"):
             needs_any = set(job.members) - {number}
         if any(state_at(job.members[other], zxid) != "done" for other in needs) or not all(
-                state_at(job.members[other], zxid) for other in needs_any):
-            yield "order: member %d of %s was assigned before those that it needs had ended as it asks" % (number, job.id)
+            state_at(job.members[other], zxid) for other in needs_any
+        ):
+            yield "order: member %d of %s was assigned before those that it needs had ended as it asks" % (
+                number,
+                job.id,
+            )
         failures = sum(state_at(member, zxid) in FAILURES for member in job.members.values())
         if job.limits == [1] and failures > job.asked.get("max_fails", failures) and number != job.asked.get("final"):
             yield "limit: member %d of %s was assigned after %d failures" % (number, job.id, failures)
@@ -60,8 +70,10 @@ def check_stopped(job):
             continue
         states = {other: state_at(one, member.end.zxid + 1) for other, one in job.members.items()}
         failures = sum(state in FAILURES for state in states.values())
-        if number == job.asked.get("final") or (failures <= job.asked.get("max_fails", failures) and all(
-                states[other] in ("done", None) for other in job.asked.get("needs", {}).get(str(number), ()))):
+        if number == job.asked.get("final") or (
+            failures <= job.asked.get("max_fails", failures)
+            and all(states[other] in ("done", None) for other in job.asked.get("needs", {}).get(str(number), ()))
+        ):
             yield "order: member %d of %s is %s without a reason" % (number, job.id, member.end.state)
 
 

@@ -68,6 +68,7 @@ def coordinator(arena, name):
 
 # ---- processes ----
 
+
 def dispatcher_kill(arena, rng, seconds):
     name = leader_or(arena, rng)
     if not arena.now[name].alive():
@@ -225,7 +226,7 @@ class Freezer:
             try:
                 self.write(self.folder + "/cgroup.procs", str(pid))
             except OSError:
-                pass    # it has ended
+                pass  # it has ended
 
     def freeze(self):
         self.write(self.folder + "/freezer.state", "FROZEN")
@@ -243,6 +244,7 @@ class Freezer:
                 except OSError:
                     pass
             return not pids
+
         zkserver.wait_until(empty, 10, "the freezer is empty")
         os.rmdir(self.folder)
 
@@ -370,6 +372,7 @@ def set_clock(arena, name, seconds):
 
 # ---- servers ----
 
+
 def pick_server(arena, rng, leads):
     servers = arena.ensemble.servers
     leader = arena.ensemble.leader()
@@ -386,6 +389,7 @@ def server_kill(leads):
         arena.ensemble.kill_server(server)
         yield {"target": "zk%d" % server.number}
         bring_back(arena, [server])
+
     return kind
 
 
@@ -397,6 +401,7 @@ def server_stop(leads):
             yield {"target": "zk%d" % server.number}
             if server.alive() and server.paused:
                 arena.ensemble.resume_server(server)
+
     return kind
 
 
@@ -481,7 +486,7 @@ def lock_pipe(pipe, quiet):
     try:
         os.splice(quiet.fileno(), pipe, 1)
     except BrokenPipeError:
-        pass    # the task has ended
+        pass  # the task has ended
     finally:
         os.close(pipe)
         quiet.close()
@@ -490,7 +495,7 @@ def lock_pipe(pipe, quiet):
 def blocked_pipes(arena, rng, seconds):
     """Whoever reads, writes or closes the standard output of a worker's running tasks blocks in the kernel."""
     name = rng.choice(WORKERS)
-    holders = {}    # pipe: thread, and the socket that releases it
+    holders = {}  # pipe: thread, and the socket that releases it
     for pid in processes_in("%s/work-%s" % (arena.folder, name)):
         try:
             pipe = os.readlink("/proc/%d/fd/1" % pid)
@@ -516,6 +521,7 @@ def blocked_pipes(arena, rng, seconds):
 
 # ---- connections ----
 
+
 def peers_of(arena, server):
     """The forwarders between one server and the others, both ways of calling."""
     return [one for (a, b), both in arena.ensemble.peers.items() if server.number in (a, b) for one in both]
@@ -530,11 +536,13 @@ def peer_cut(leads, how):
         yield {"target": "zk%d" % server.number}
         for link in links:
             link.forward()
+
     return kind
 
 
 def link_fault(pick, how):
     """Something is done to the connections of one daemon to the servers."""
+
     def kind(arena, rng, seconds):
         name = pick(arena, rng)
         links = arena.ensemble.link(name)
@@ -545,6 +553,7 @@ def link_fault(pick, how):
         yield {"target": name, "servers": len(links)}
         for link in links:
             link.forward()
+
     return kind
 
 
@@ -584,6 +593,7 @@ def nth_byte(way):
     def how(link, rng):
         count = int(2 ** rng.uniform(0, 15))
         (link.reset_after if rng.random() < 0.6 else link.swallow_after)(count, way)
+
     return how
 
 
@@ -613,6 +623,7 @@ def all_slow(arena, rng, seconds):
 
 # ---- the file store; each fault hits one instance or both ----
 
+
 def store_kill(arena, rng, seconds):
     names = rng.sample(STORES, rng.randint(1, 2))
     for name in names:
@@ -625,12 +636,17 @@ def store_kill(arena, rng, seconds):
 def store_link_fault(how, from_zookeeper=False):
     def kind(arena, rng, seconds):
         names = rng.sample(STORES, rng.randint(1, 2))
-        links = [link for name in names for link in (arena.ensemble.link(name) if from_zookeeper else [arena.store_links[name]])]
+        links = [
+            link
+            for name in names
+            for link in (arena.ensemble.link(name) if from_zookeeper else [arena.store_links[name]])
+        ]
         for link in links:
             how(link, rng)
         yield {"target": " ".join(names)}
         for link in links:
             link.forward()
+
     return kind
 
 
@@ -640,17 +656,28 @@ def mid_transfer(link, rng):
 
 # ---- strangers in the tree ----
 
+
 def poison(arena, rng, seconds):
     """Znodes that have no business there. What would stay for ever is removed when the fault is over."""
     queue = arena.root + "/queues/default"
     name = "poison-%d" % rng.getrandbits(40)
-    wanted = [(queue + "/inbox/" + name + "-a", b"\xff\x00" * 500), (queue + "/inbox/" + name + "-b", b""),
-              (queue + "/inbox/" + name + "-c", b'{"argv":[]}'), (queue + "/inbox/" + name + " \u202e", b"[" * 5000),
-              (queue + "/tasks/0/" + name, b"x"), (queue + "/tasks/" + name, b""), (queue + "/classes/" + name, b"{}"),
-              (queue + "/done/0/" + name, b"x"), (queue + "/requests/" + name, b""),
-              (queue + "/requests/0.%012d" % rng.getrandbits(39), b'{"hold":true,"tasks":[7]}'), (arena.root + "/assign/" + name, b"{"),
-              (arena.root + "/workers/" + name, b"[]"), (arena.root + "/candidates/" + name + "-n_0000000000", b""),
-              (arena.root + "/queues/" + name + "-Q", b"not json"), (arena.root + "/" + name, b"")]
+    wanted = [
+        (queue + "/inbox/" + name + "-a", b"\xff\x00" * 500),
+        (queue + "/inbox/" + name + "-b", b""),
+        (queue + "/inbox/" + name + "-c", b'{"argv":[]}'),
+        (queue + "/inbox/" + name + " \u202e", b"[" * 5000),
+        (queue + "/tasks/0/" + name, b"x"),
+        (queue + "/tasks/" + name, b""),
+        (queue + "/classes/" + name, b"{}"),
+        (queue + "/done/0/" + name, b"x"),
+        (queue + "/requests/" + name, b""),
+        (queue + "/requests/0.%012d" % rng.getrandbits(39), b'{"hold":true,"tasks":[7]}'),
+        (arena.root + "/assign/" + name, b"{"),
+        (arena.root + "/workers/" + name, b"[]"),
+        (arena.root + "/candidates/" + name + "-n_0000000000", b""),
+        (arena.root + "/queues/" + name + "-Q", b"not json"),
+        (arena.root + "/" + name, b""),
+    ]
     made = []
     for path, data in rng.sample(wanted, 6):
         try:
@@ -658,7 +685,7 @@ def poison(arena, rng, seconds):
             made.append(path)
         except KazooException:
             pass
-    yield {"target": " ".join(path[len(arena.root):] for path in made)}
+    yield {"target": " ".join(path[len(arena.root) :] for path in made)}
     for path in made:
         for _ in range(20):
             try:
@@ -678,21 +705,26 @@ def by_hand(arena, rng, seconds):
         elif rng.random() < 0.5:
             paths = ["%s/workers/%s" % (arena.root, name) for name in arena.children(arena.root + "/workers")]
         else:
-            paths = ["%s/assign/%s/%s" % (arena.root, folder, name) for folder in arena.children(arena.root + "/assign")
-                     for name in arena.children("%s/assign/%s" % (arena.root, folder)) if name.startswith("live-")]
+            paths = [
+                "%s/assign/%s/%s" % (arena.root, folder, name)
+                for folder in arena.children(arena.root + "/assign")
+                for name in arena.children("%s/assign/%s" % (arena.root, folder))
+                if name.startswith("live-")
+            ]
         path = rng.choice(sorted(paths)) if paths else None
         if path:
             arena.client.delete(path)
     except KazooException:
         return
     if path:
-        yield {"target": path[len(arena.root):]}
+        yield {"target": path[len(arena.root) :]}
 
 
 class Kind:
     """numbers: of the fault matrix. seconds: (shortest, longest), drawn; below and above the session time-out of 2 s.
     need: what must be prepared before the daemons start. once: at most one of these in a run, for the sake of its
-    length."""
+    length.
+    """
 
     def __init__(self, act, numbers, seconds, need=None, once=False):
         self.act, self.numbers, self.seconds, self.need, self.once = act, numbers.split(), seconds, need, once
@@ -760,4 +792,4 @@ KINDS = {
     "store-transfer-cut": Kind(store_link_fault(mid_transfer), "F33", (1, 4)),
     "store-zookeeper-cut": Kind(store_link_fault(swallow, from_zookeeper=True), "F33", (0.3, 4)),
 }
-STORE_KINDS = sorted(name for name in KINDS if name.startswith("store-"))     # every run has one
+STORE_KINDS = sorted(name for name in KINDS if name.startswith("store-"))  # every run has one

@@ -16,10 +16,18 @@ from harness import tasklog, txnlog
 
 MESSAGE = "ZooKeeper's data was restored from an older copy"
 # One of these happens after the copy, so that the restore also revives sessions, leaders and incarnations.
-LOST_FAULTS = ("dispatcher-kill", "dispatcher-restart", "dispatcher-pause-long", "coordinator-kill", "worker-loss", "worker-cut",
-               "leader-cut", "hup-storm")
+LOST_FAULTS = (
+    "dispatcher-kill",
+    "dispatcher-restart",
+    "dispatcher-pause-long",
+    "coordinator-kill",
+    "worker-loss",
+    "worker-cut",
+    "leader-cut",
+    "hup-storm",
+)
 READY_S = 30
-ID, FENCE, WALLTIME = 2, 4, 10      # fields of a line in the ledger
+ID, FENCE, WALLTIME = 2, 4, 10  # fields of a line in the ledger
 
 
 def read_ledger(path):
@@ -39,9 +47,16 @@ def undo_answers(history, copied_ns, halted_ns):
     invoked = {(line["who"], line["n"]): line["walltime"] for line in history if line["type"] == "invoke"}
 
     def is_undone(line):
-        return line["type"] in ("ok", "info") and line["walltime"] >= copied_ns and invoked[line["who"], line["n"]] <= halted_ns
-    return [{**{key: value for key, value in line.items() if key != "ids"}, "type": "info"} if is_undone(line) else line
-            for line in history]
+        return (
+            line["type"] in ("ok", "info")
+            and line["walltime"] >= copied_ns
+            and invoked[line["who"], line["n"]] <= halted_ns
+        )
+
+    return [
+        {**{key: value for key, value in line.items() if key != "ids"}, "type": "info"} if is_undone(line) else line
+        for line in history
+    ]
 
 
 class Restore:
@@ -51,7 +66,7 @@ class Restore:
         self.arena, self.rng = arena, rng
         self.copied_ns = self.halted_ns = None
         self.lost_logs = []
-        self.ledger = []        # all of it, after split()
+        self.ledger = []  # all of it, after split()
         self.forgotten = set()  # the fencing tokens of the claims that only the lost history has
 
     def make(self, traffic, make_fault):
@@ -64,7 +79,11 @@ class Restore:
         arena.start_all()
         # A daemon notices a restore only if it has seen newer data.
         count = len(traffic.accepted)
-        arena.wait(lambda: len(traffic.accepted) > count and arena.leader() and "has taken over" in arena.leader().log(), READY_S, "a leader")
+        arena.wait(
+            lambda: len(traffic.accepted) > count and arena.leader() and "has taken over" in arena.leader().log(),
+            READY_S,
+            "a leader",
+        )
         arena.ready(len(WORKERS), READY_S)
         time.sleep(self.rng.uniform(0.5, 1.5))
         cut_off = ensemble.link(self.rng.choice(WORKERS)) if self.rng.random() < 0.5 else []
@@ -78,7 +97,11 @@ class Restore:
         arena.wait(lambda: "restored" in arena.record(arena.root), READY_S, "the restore is recorded")
         time.sleep(self.rng.uniform(0, 2 * arena.lost_after_s) * bool(cut_off))
         ensemble.heal()
-        arena.wait(lambda: all(MESSAGE in daemon.log() for daemon in arena.now.values()), READY_S, "every daemon logs the restore")
+        arena.wait(
+            lambda: all(MESSAGE in daemon.log() for daemon in arena.now.values()),
+            READY_S,
+            "every daemon logs the restore",
+        )
 
     def split(self, logs):
         """Leaves the inputs of the history that continues in the run's directory. Returns the directory of the lost
@@ -90,16 +113,27 @@ class Restore:
         os.mkdir(lost_folder)
         self.lost_logs = [shutil.move(log, lost_folder) for log in self.lost_logs]
         # The lost history is not drained, so a task may still be in the inbox, where the audit does not look for it.
-        write_inputs(lost_folder, [fields for fields in self.ledger if int(fields[WALLTIME]) <= self.halted_ns],
-                     [line for line in history if line["walltime"] <= self.halted_ns and "inbox" not in line])
+        write_inputs(
+            lost_folder,
+            [fields for fields in self.ledger if int(fields[WALLTIME]) <= self.halted_ns],
+            [line for line in history if line["walltime"] <= self.halted_ns and "inbox" not in line],
+        )
         history = undo_answers(history, self.copied_ns, self.halted_ns)
         kept = runcheck.Judge(self.arena.root, txnlog.whole_history(logs), history)
         lost = {claim.fence for claim in tasklog.TaskLog(txnlog.whole_history(self.lost_logs), self.arena.root).claimed}
         self.forgotten = lost - {claim.fence for claim in kept.log.claimed}
         # A claim of the copy may also have run in the lost history only.
-        undone = {fields[FENCE] for fields in self.ledger if fields[1] == "start" and self.copied_ns <= int(fields[WALLTIME]) <= self.halted_ns
-                  and fields[FENCE] in lost and kept.results.get(fields[ID], {}).get("fence") != fields[FENCE]}
-        write_inputs(folder, [fields for fields in self.ledger if fields[FENCE] not in self.forgotten | undone], history)
+        undone = {
+            fields[FENCE]
+            for fields in self.ledger
+            if fields[1] == "start"
+            and self.copied_ns <= int(fields[WALLTIME]) <= self.halted_ns
+            and fields[FENCE] in lost
+            and kept.results.get(fields[ID], {}).get("fence") != fields[FENCE]
+        }
+        write_inputs(
+            folder, [fields for fields in self.ledger if fields[FENCE] not in self.forgotten | undone], history
+        )
         return lost_folder
 
     def judge(self, lost, kept):
@@ -112,6 +146,13 @@ class Restore:
             wrong.append("restore: a task was assigned %d ms after it" % (first.wall_ms - self.halted_ns // 1000000))
         if min(claim.fence for claim in claims) <= max(self.forgotten):
             wrong.append("restore: a fencing token after it is not above %s" % max(self.forgotten))
-        late = {fields[ID] for fields in self.ledger if fields[FENCE] in self.forgotten and int(fields[WALLTIME]) > first.wall_ms * 1000000}
-        return wrong + ["restore: a forgotten attempt of %s ran after the first new assignment" % one for one in sorted(late)
-                        if lost.payloads.get(one, {}).get("mode") != "non-exclusive"]
+        late = {
+            fields[ID]
+            for fields in self.ledger
+            if fields[FENCE] in self.forgotten and int(fields[WALLTIME]) > first.wall_ms * 1000000
+        }
+        return wrong + [
+            "restore: a forgotten attempt of %s ran after the first new assignment" % one
+            for one in sorted(late)
+            if lost.payloads.get(one, {}).get("mode") != "non-exclusive"
+        ]

@@ -13,13 +13,15 @@ import os
 import sys
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from faults import jobcheck, timingcheck
 from harness import placementcheck, tasklog, txnlog
 from harness.txnlog import CREATE
 
-CLOCK_SLACK_MS = 50     # the servers' clock is that of the same machine; its times are whole milliseconds of before the commit
+CLOCK_SLACK_MS = (
+    50  # the servers' clock is that of the same machine; its times are whole milliseconds of before the commit
+)
 STRANGE = "poison-"
 
 
@@ -51,11 +53,11 @@ class Judge:
         self.places = placementcheck.judge(records, root)
         self.wrong = list(self.places.wrong)
         self.tasks = {task.id: task for task in self.log.tasks.values() if STRANGE not in task.id}
-        self.names = {}         # id: the name in its payload
-        self.retry_of = {}      # id: the task in whose place it is
-        self.results = {}       # id: its record
-        self.payloads = {}      # id: as it was accepted
-        self.ends = {}          # id: a timingcheck.End
+        self.names = {}  # id: the name in its payload
+        self.retry_of = {}  # id: the task in whose place it is
+        self.results = {}  # id: its record
+        self.payloads = {}  # id: as it was accepted
+        self.ends = {}  # id: a timingcheck.End
         self.submits = self.read_submits()
         self.read_payloads(records)
         self.check_names()
@@ -93,7 +95,7 @@ class Judge:
             for op in record.ops if record.applied else ():
                 if op.kind != CREATE or not op.path.startswith(self.root + "/queues/"):
                     continue
-                where = op.path[len(self.root) + 1:].split("/")
+                where = op.path[len(self.root) + 1 :].split("/")
                 if len(where) != 5:
                     continue
                 queue, place, seg, name = where[1:]
@@ -131,7 +133,9 @@ class Judge:
         name."""
         for submit in self.submits:
             if submit.id in self.tasks and self.names.get(submit.id) != submit.name:
-                self.fault("name: %s was accepted as %s, which is %s" % (submit.name, submit.id, self.names.get(submit.id)))
+                self.fault(
+                    "name: %s was accepted as %s, which is %s" % (submit.name, submit.id, self.names.get(submit.id))
+                )
         self.wrong += ["name: %s has none" % one for one, name in self.names.items() if name is None]
 
     def check_results(self):
@@ -151,7 +155,9 @@ class Judge:
 
     def check_cancels(self):
         for line in self.history:
-            if (line["op"], line["type"]) == ("cancel", "ok") and (state := self.results.get(line["id"], {}).get("state")) != "cancelled":
+            if (line["op"], line["type"]) == ("cancel", "ok") and (
+                state := self.results.get(line["id"], {}).get("state")
+            ) != "cancelled":
                 self.fault("cancel: %s was cancelled, and is %s" % (line["id"], state))
 
     def check_holds(self):
@@ -164,8 +170,11 @@ class Judge:
                 final_numbers[line["n"]] = [say.get("job", {}).get("final") for say in line["tasks"]]
             elif line["op"] == "submit" and line["type"] == "ok" and line.get("ids"):
                 held.update((one, [line, None]) for one, is_held in zip(line["ids"], invoked[line["n"]]) if is_held)
-                finals.update(("%s_%d" % (one.rpartition(".")[2], number), one)
-                              for one, number in zip(line["ids"], final_numbers[line["n"]]) if number)
+                finals.update(
+                    ("%s_%d" % (one.rpartition(".")[2], number), one)
+                    for one, number in zip(line["ids"], final_numbers[line["n"]])
+                    if number
+                )
             elif (line["op"], line["type"]) == ("cancel", "invoke"):
                 cancels.setdefault(line.get("id"), line)
             elif (line["op"], line["type"]) == ("hold", "ok"):
@@ -180,8 +189,11 @@ class Judge:
             cancel = cancels.get(finals[claim.token]) if claim.token in finals and one not in held else None
             if cancel and (until is None or cancel["walltime"] < until["walltime"]):
                 until = cancel
-            if since and claim.wall_ms > since["walltime"] // 1000000 + CLOCK_SLACK_MS and (
-                    until is None or claim.wall_ms < until["walltime"] // 1000000 - CLOCK_SLACK_MS):
+            if (
+                since
+                and claim.wall_ms > since["walltime"] // 1000000 + CLOCK_SLACK_MS
+                and (until is None or claim.wall_ms < until["walltime"] // 1000000 - CLOCK_SLACK_MS)
+            ):
                 self.fault("hold: %s was assigned while it was held" % one)
 
     def check_retries(self):
@@ -198,8 +210,11 @@ class Judge:
 
     def check_timing(self):
         first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.log.claimed)}
-        self.timed = {one: timingcheck.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
-                      for one, payload in self.payloads.items() if one in self.tasks}
+        self.timed = {
+            one: timingcheck.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
+            for one, payload in self.payloads.items()
+            if one in self.tasks
+        }
         self.wrong += timingcheck.judge(self.timed)
 
     def check_jobs(self):
@@ -210,15 +225,25 @@ class Judge:
             token = one.rpartition(".")[2]
             members[job_of(one)][int(token.partition("_")[2])] = jobcheck.Member(claims[token], self.ends.get(one))
         asked = {submit.name: submit.say["job"] for submit in self.submits if "job" in submit.say}
-        self.jobs = [self.job(one, asked[name], members.pop(one.rpartition(".")[2], {})) for one, name in self.names.items() if name in asked]
+        self.jobs = [
+            self.job(one, asked[name], members.pop(one.rpartition(".")[2], {}))
+            for one, name in self.names.items()
+            if name in asked
+        ]
         self.abandoned = len(members)
         self.wrong += [text for job in self.jobs for text in jobcheck.judge(job)]
 
     def job(self, one, asked, members):
         requests = [line for line in self.history if line["type"] == "invoke" and line.get("id") == one]
         limits = [int(option[2:]) for line in requests for option in line.get("options", ()) if option.startswith("-j")]
-        return jobcheck.Job(one, asked, self.ends.get(one), members,
-                             [asked.get("max_running", 0)] + limits, any(line["op"] == "cancel" for line in requests))
+        return jobcheck.Job(
+            one,
+            asked,
+            self.ends.get(one),
+            members,
+            [asked.get("max_running", 0)] + limits,
+            any(line["op"] == "cancel" for line in requests),
+        )
 
     # ---- figures ----
 
@@ -241,12 +266,21 @@ class Judge:
         for one in accepted:
             state = self.results.get(one, {}).get("state")
             states[state] = states.get(state, 0) + 1
-        return {"tasks": len(accepted), "submits": answers, "states": states,
-                "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
-                "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of),
-                "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
-                "jobs": len(self.jobs), "abandoned": self.abandoned,
-                **timingcheck.figures(self.timed)}
+        return {
+            "tasks": len(accepted),
+            "submits": answers,
+            "states": states,
+            "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
+            "holds": self.held,
+            "most_taken": dict(self.places.most),
+            "retried": len(self.retry_of),
+            "resumed": sum(
+                "paused_seconds" in result and result["state"] == "done" for result in self.results.values()
+            ),
+            "jobs": len(self.jobs),
+            "abandoned": self.abandoned,
+            **timingcheck.figures(self.timed),
+        }
 
 
 def judge(folder, root, logs):

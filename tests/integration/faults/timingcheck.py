@@ -6,12 +6,14 @@ The check uses the task payloads, not the conditions and cursors that zkq mainta
 import collections
 import datetime
 
-SLACK_MS = 100      # a leader knows the servers' clock from the time of a write, and the answer takes a moment
+SLACK_MS = 100  # a leader knows the servers' clock from the time of a write, and the answer takes a moment
 WAITS = ("after", "after_any", "after_fail")
 NOT_FAILURES = ("done", "cancelled", "skipped")
-EVERY_SECOND = "each-second"    # the schedule of this name makes up for every instant, and its tasks may overlap; those of others never do
+EVERY_SECOND = "each-second"  # the schedule of this name makes up for every instant, and its tasks may overlap; those of others never do
 
-Task = collections.namedtuple("Task", "id payload created_ms claim end")     # claim: its first one, or None; end: an End, or None
+Task = collections.namedtuple(
+    "Task", "id payload created_ms claim end"
+)  # claim: its first one, or None; end: an End, or None
 End = collections.namedtuple("End", "state zxid wall_ms")
 
 
@@ -36,7 +38,8 @@ def judge_waits(task, tasks):
     def impossible(zxid):
         rescued = states("after_fail", zxid)
         return any(state not in (None, "done") for state in states("after", zxid)) or (
-            rescued and all(state in NOT_FAILURES for state in rescued))
+            rescued and all(state in NOT_FAILURES for state in rescued)
+        )
 
     if task.claim and (impossible(task.claim.zxid) or any(None in states(field, task.claim.zxid) for field in WAITS)):
         yield "after: %s was assigned, and the tasks that it waits for had not ended as it asks" % task.id
@@ -74,4 +77,7 @@ def judge(tasks):
 def figures(tasks):
     """How many of each kind there were: a run without any has shown nothing of it."""
     kinds = {"timed": ("start_at", "start_by"), "waited": WAITS, "scheduled": ("schedule",)}
-    return {kind: sum(any(field in task.payload for field in fields) for task in tasks.values()) for kind, fields in kinds.items()}
+    return {
+        kind: sum(any(field in task.payload for field in fields) for task in tasks.values())
+        for kind, fields in kinds.items()
+    }

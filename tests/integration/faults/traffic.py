@@ -17,12 +17,15 @@ from harness.proxy import DOWN, UP, Forwarder
 from harness.stories import KazooException
 from harness.tasklog import CONDITION
 
-ANSWER_S = 4            # how long a command waits for the cluster
-LONG_S = 9              # longer than the time after which a lost worker's tasks are given to others
-PROCESS_MAX_S = 60      # a command that takes longer hangs
+ANSWER_S = 4  # how long a command waits for the cluster
+LONG_S = 9  # longer than the time after which a lost worker's tasks are given to others
+PROCESS_MAX_S = 60  # a command that takes longer hangs
 OK, NOTHING, UNKNOWN = 0, 69, 75
 # Much output in a line without end; and a process that outlives its parent.
-WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"'}
+WAYS = {
+    "loud": 'head -c 3000000 /dev/zero; exec "$@"',
+    "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"',
+}
 # On a machine with logind, su moves the command into a login session, so its task is killed instead of paused. It is
 # not "su -", which also drops ZKQ_MARK: the command may then survive a runner that dies within seconds; see
 # zkq-guarantees(7).
@@ -30,14 +33,25 @@ SU = ["su", "-s", "/bin/sh", "-c", 'exec "$@"', "--", "root", "sh"]
 USES_SU = os.geteuid() == 0 and os.path.isdir("/run/systemd/system")
 
 # What some tasks ask of their worker, and where they may run; harness/placementcheck.py judges whether they got it.
-REQUESTS = ({"cpus": 2}, {"cpus": 0.5}, {"resources": {"licence": 1}}, {"cpus": 2, "resources": {"licence": 0.5}},
-          {"where": "zone==a"}, {"where": "zone==b"}, {"not_on": ["w1"]}, {"limits": {"db": 2}}, {"limits": {"net": 3}},
-          {"spread": {"zone": 3}}, {"group": "one"}, {"group": "two"})
-LARGE_JOB = 300         # members: two parts
-LARGE_JOB_BYTES = 40000 # about what its submitter sends
+REQUESTS = (
+    {"cpus": 2},
+    {"cpus": 0.5},
+    {"resources": {"licence": 1}},
+    {"cpus": 2, "resources": {"licence": 0.5}},
+    {"where": "zone==a"},
+    {"where": "zone==b"},
+    {"not_on": ["w1"]},
+    {"limits": {"db": 2}},
+    {"limits": {"net": 3}},
+    {"spread": {"zone": 3}},
+    {"group": "one"},
+    {"group": "two"},
+)
+LARGE_JOB = 300  # members: two parts
+LARGE_JOB_BYTES = 40000  # about what its submitter sends
 # Exits with 9, which the checker does not expect, unless the input has the SHA-256 in $0.
 COPIES_INPUT = 'cat state-files/* > copy; echo "$0  copy" | sha256sum -c --status || exit 9; seq 5000; exec "$@"'
-CHANGED_LIMIT = "db"    # while the run lasts; the others are as the tasks say, and judged
+CHANGED_LIMIT = "db"  # while the run lasts; the others are as the tasks say, and judged
 
 
 class Traffic:
@@ -48,20 +62,38 @@ class Traffic:
         one."""
         self.arena, self.history, self.goal, self.long_ones = arena, arena.history, goal, long_ones
         self.seed = rng.getrandbits(32)
-        self.pace_s = 8.0       # in which the goal is reached when nothing is broken
-        self.accepted = set()   # ids, and names of the inbox
-        self.recent = []        # ids of late
-        self.sent = {}          # id: the file that was sent with it
-        self.odd = []           # answers that no fault explains
+        self.pace_s = 8.0  # in which the goal is reached when nothing is broken
+        self.accepted = set()  # ids, and names of the inbox
+        self.recent = []  # ids of late
+        self.sent = {}  # id: the file that was sent with it
+        self.odd = []  # answers that no fault explains
         self.restored = False
         self.closing = threading.Event()
         self.reached = threading.Event()
         self.lock = threading.Lock()
         effect = os.path.join(stories.OPTIONS.build, "tests/integration/faults/effect")
         self.effect = [effect, arena.ledger]
-        self.threads = [threading.Thread(target=self.guarded, args=(work, "s%d" % (number + 1)), daemon=True) for number, work in enumerate(
-            (self.batches, self.batches, self.singles, self.singles, self.inbox, self.cancels, self.persons, self.longest, self.operator,
-             self.waiters, self.schedules, self.jobs, self.broken_submitters, self.senders))]
+        self.threads = [
+            threading.Thread(target=self.guarded, args=(work, "s%d" % (number + 1)), daemon=True)
+            for number, work in enumerate(
+                (
+                    self.batches,
+                    self.batches,
+                    self.singles,
+                    self.singles,
+                    self.inbox,
+                    self.cancels,
+                    self.persons,
+                    self.longest,
+                    self.operator,
+                    self.waiters,
+                    self.schedules,
+                    self.jobs,
+                    self.broken_submitters,
+                    self.senders,
+                )
+            )
+        ]
 
     def start(self):
         for thread in self.threads:
@@ -78,7 +110,7 @@ class Traffic:
     def guarded(self, work, who):
         try:
             work(who, random.Random("%d %s" % (self.seed, who)))
-        except Exception as error:      # pylint: disable=broad-except
+        except Exception as error:  # pylint: disable=broad-except
             self.odd.append("%s: %s: %s" % (who, type(error).__name__, error))
 
     def count(self, ids):
@@ -109,7 +141,9 @@ class Traffic:
 
     def process(self, rng, code):
         """A command that writes to the ledger."""
-        seconds = rng.uniform(3, 5) if rng.random() < 0.04 else rng.choice([0, 0, 0, 0.05, 0.1, 0.2, rng.uniform(0.3, 2)])
+        seconds = (
+            rng.uniform(3, 5) if rng.random() < 0.04 else rng.choice([0, 0, 0, 0.05, 0.1, 0.2, rng.uniform(0.3, 2)])
+        )
         return self.draw_effect(rng) + ["%.3f" % seconds, code]
 
     def draw(self, rng, n, i, processes):
@@ -129,7 +163,20 @@ class Traffic:
             say.update(request)
         if say["noop"] or rng.random() < 0.4:
             return task, say
-        more = rng.choice(("retries", "flaky", "non-exclusive", "at-most-once", "fail", "hold", "stubborn", "loud", "leaves", "preemptible"))
+        more = rng.choice(
+            (
+                "retries",
+                "flaky",
+                "non-exclusive",
+                "at-most-once",
+                "fail",
+                "hold",
+                "stubborn",
+                "loud",
+                "leaves",
+                "preemptible",
+            )
+        )
         if more in ("retries", "flaky"):
             codes = [3] if more == "retries" else [3, 0]
             more = {"retries": 2, "retry_delay": 0.3}
@@ -158,7 +205,9 @@ class Traffic:
             began = time.monotonic()
             n = self.history.number()
             drawn = [self.draw_special(rng, n, i, 0.07) for i in range(rng.randint(10, 50))]
-            self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn])
+            self.history.tell(
+                who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn]
+            )
             done = self.zkq("submit", "--stream=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
             self.answer_of_submit(who, n, done, len(drawn))
             if self.pause(max(0, 2 * self.pace_s * len(drawn) / self.goal - (time.monotonic() - began))):
@@ -169,13 +218,16 @@ class Traffic:
             n = self.history.number()
             says = [{"name": "%d-%d" % (n, i), "noop": False, "exit": 0} for i in range(self.long_ones)]
             self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=says)
-            lines = [json.dumps({"argv": self.draw_effect(rng) + ["%.1f" % LONG_S, "0"], "name": say["name"], "priority": 9}) for say in says]
+            lines = [
+                json.dumps({"argv": self.draw_effect(rng) + ["%.1f" % LONG_S, "0"], "name": say["name"], "priority": 9})
+                for say in says
+            ]
             self.answer_of_submit(who, n, self.zkq("submit", "--stream=-", text="\n".join(lines) + "\n"), len(says))
 
     def singles(self, who, rng):
         while not self.closing.is_set():
             n = self.history.number()
-            (task, say), = [self.draw(rng, n, 0, 1)]
+            ((task, say),) = [self.draw(rng, n, 0, 1)]
             options = ["--name=" + task["name"]]
             again = None
             if rng.random() < 0.3:
@@ -191,10 +243,12 @@ class Traffic:
 
     def twice(self, who, first, task, say, options):
         """The same submit at the same time, under the same key."""
+
         def other():
             n = self.history.number()
             self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[dict(say)], twin=first)
             self.answer_of_submit(who, n, self.zkq("submit", *options, "--", *task["argv"]), 1)
+
         thread = threading.Thread(target=self.guarded, args=(lambda *_: other(), who), daemon=True)
         thread.start()
         return thread
@@ -206,7 +260,9 @@ class Traffic:
             task, say = self.draw_special(rng, n, 0, 0.3)
             self.history.tell(who, "submit", "invoke", n, door="inbox", queue="default", tasks=[say])
             try:
-                path = client.create_async(self.arena.root + "/queues/default/inbox/t-", json.dumps(task).encode(), sequence=True).get(15)
+                path = client.create_async(
+                    self.arena.root + "/queues/default/inbox/t-", json.dumps(task).encode(), sequence=True
+                ).get(15)
                 name = path.rpartition("/")[2]
                 self.history.tell(who, "submit", "ok", n, inbox=[name])
                 self.count([name])
@@ -238,36 +294,53 @@ class Traffic:
             held = rng.random() < 0.5
             say = {"name": "%d-0" % n, "noop": False, "exit": 0, **({"held": True} if held else {})}
             self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[say])
-            done = self.zkq("submit", "--name=" + say["name"], *(["--hold"] if held else []), "--", *self.draw_effect(rng),
-                            "%.3f" % (0.1 if held else rng.uniform(1, 6)), "0")
+            done = self.zkq(
+                "submit",
+                "--name=" + say["name"],
+                *(["--hold"] if held else []),
+                "--",
+                *self.draw_effect(rng),
+                "%.3f" % (0.1 if held else rng.uniform(1, 6)),
+                "0",
+            )
             self.answer_of_submit(who, n, done, 1)
             if done.returncode != OK:
                 continue
-            one, = done.stdout.split()
+            (one,) = done.stdout.split()
             self.pause(rng.uniform(0, 1.2))
             if not held and rng.random() < 0.3:
                 held = self.ask(who, "hold", one) == OK
                 self.pause(rng.uniform(0, 0.5))
             if held and rng.random() < 0.8:
-                self.ask(who, "release", one)       # if that fails it is released at the end
+                self.ask(who, "release", one)  # if that fails it is released at the end
             elif rng.random() < 0.8:
                 self.ask(who, "cancel", one)
 
     def retry(self, who, rng):
         """A task that fails is retried, by two people at once: there is one new task at most."""
         n = self.history.number()
-        say = {"name": "%d-0" % n, "noop": False, "exit": 3, **({"retries": 1, "retry_delay": 0.1} if rng.random() < 0.5 else {})}
-        task = {"argv": self.process(rng, "3"), **{field: value for field, value in say.items() if field not in ("noop", "exit")}}
+        say = {
+            "name": "%d-0" % n,
+            "noop": False,
+            "exit": 3,
+            **({"retries": 1, "retry_delay": 0.1} if rng.random() < 0.5 else {}),
+        }
+        task = {
+            "argv": self.process(rng, "3"),
+            **{field: value for field, value in say.items() if field not in ("noop", "exit")},
+        }
         self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say])
         done = self.zkq("submit", "--stream=-", text=json.dumps(task) + "\n")
         self.answer_of_submit(who, n, done, 1)
         if done.returncode != OK:
             return
-        one, = done.stdout.split()
-        for _ in range(20):     # most often that is long enough; else it is told that the task has not ended
+        (one,) = done.stdout.split()
+        for _ in range(20):  # most often that is long enough; else it is told that the task has not ended
             if self.pause(0.2) or self.has_ended(one):
                 break
-        other = threading.Thread(target=self.guarded, args=(lambda *_: self.ask(who + "'", "retry", one), who), daemon=True)
+        other = threading.Thread(
+            target=self.guarded, args=(lambda *_: self.ask(who + "'", "retry", one), who), daemon=True
+        )
         other.start()
         self.ask(who, "retry", one)
         other.join(PROCESS_MAX_S)
@@ -302,18 +375,22 @@ class Traffic:
             drawn = [self.draw(rng, n, i, 0.5) for i in range(rng.randint(1, 4))]
             for task, _ in drawn:
                 task.update(self.draw_when(rng))
-            self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn])
+            self.history.tell(
+                who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn]
+            )
             done = self.zkq("submit", "--stream=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
             self.answer_of_submit(who, n, done, len(drawn))
 
     def draw_when(self, rng):
         with self.lock:
-            recent = sorted(set(self.recent[-10:]))     # an idempotency key can return the same id twice
+            recent = sorted(set(self.recent[-10:]))  # an idempotency key can return the same id twice
         when, now = {}, datetime.datetime.now(datetime.timezone.utc)
         if rng.random() < 0.3:
             when["start_in"] = round(rng.uniform(0.1, 2), 3)
         if rng.random() < 0.3:
-            when["start_by"] = (now + datetime.timedelta(seconds=rng.uniform(2.5, 4))).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+            when["start_by"] = (now + datetime.timedelta(seconds=rng.uniform(2.5, 4))).strftime("%Y-%m-%dT%H:%M:%S.%f")[
+                :-3
+            ] + "Z"
         for other in rng.sample(recent, min(len(recent), rng.choice((0, 1, 1, 2)))):
             when.setdefault(rng.choice(("after", "after", "after_any", "after_any", "after_fail")), []).append(other)
         return when
@@ -324,9 +401,19 @@ class Traffic:
         while self.ask(who, "cron set", timingcheck.EVERY_SECOND, *each) != OK and not self.closing.is_set():
             pass
         while not self.closing.is_set():
-            self.ask(who, "cron set", "changing", "--at=@every %ds" % rng.choice((1, 1, 2)), "--catch-up=" + rng.choice(("last", "all", "none")),
-                     "--overlap=" + rng.choice(("skip", "queue", "replace")), *rng.choice(([], ["--start-within=1s"])), "--",
-                     *self.effect, rng.choice(("0.2", "1.5", "3")), "0")
+            self.ask(
+                who,
+                "cron set",
+                "changing",
+                "--at=@every %ds" % rng.choice((1, 1, 2)),
+                "--catch-up=" + rng.choice(("last", "all", "none")),
+                "--overlap=" + rng.choice(("skip", "queue", "replace")),
+                *rng.choice(([], ["--start-within=1s"])),
+                "--",
+                *self.effect,
+                rng.choice(("0.2", "1.5", "3")),
+                "0",
+            )
             if not self.pause(rng.uniform(2, 5)) and rng.random() < 0.3:
                 self.ask(who, "cron pause", "changing")
                 self.pause(rng.uniform(0, 1.5))
@@ -361,18 +448,35 @@ class Traffic:
 
     def tell_job(self, who, n, job):
         """Returns its name."""
-        self.history.tell(who, "submit", "invoke", n, door="job", queue="default", tasks=[{"name": "%d-0" % n, "noop": True, "job": job}])
+        self.history.tell(
+            who,
+            "submit",
+            "invoke",
+            n,
+            door="job",
+            queue="default",
+            tasks=[{"name": "%d-0" % n, "noop": True, "job": job}],
+        )
         return "%d-0" % n
 
     def draw_array(self, rng):
         """(options, standard input, what the history says of the job). The items are exit codes."""
         codes = [rng.choice("000003") for _ in range(rng.randint(3, 10))]
-        return ["--each=-", "--", *self.effect, "%.3f" % rng.uniform(0, 0.3), "{}"], "\n".join(codes) + "\n", {"size": len(codes)}
+        return (
+            ["--each=-", "--", *self.effect, "%.3f" % rng.uniform(0, 0.3), "{}"],
+            "\n".join(codes) + "\n",
+            {"size": len(codes)},
+        )
 
     def draw_graph(self, rng):
         """An array of three, two tasks in a row, one that runs however the array ends, and a final one."""
-        stages = [{"label": "a", "array": "1-3"}, {"label": "b", "after": ["a"]}, {"label": "c", "after": ["b"]},
-                  {"label": "d", "after_any": ["a"]}, {"final": True}]
+        stages = [
+            {"label": "a", "array": "1-3"},
+            {"label": "b", "after": ["a"]},
+            {"label": "c", "after": ["b"]},
+            {"label": "d", "after_any": ["a"]},
+            {"final": True},
+        ]
         for stage in stages:
             stage["argv"] = self.effect + ["%.3f" % rng.uniform(0, 0.3), rng.choice("0000003")]
         job = {"size": 7, "needs": {"4": [1, 2, 3], "5": [4]}, "needs_any": {"6": [1, 2, 3]}, "final": 7}
@@ -392,7 +496,7 @@ class Traffic:
             self.ask(who, "cancel", one)
         elif held:
             self.pause(rng.uniform(0, 0.5))
-            self.ask(who, "release", one)       # if that fails it is released at the end
+            self.ask(who, "release", one)  # if that fails it is released at the end
 
     def broken_submitters(self, who, rng):
         """Submits large jobs. In the middle of each the submitter is killed, or it loses its connection once."""
@@ -411,10 +515,23 @@ class Traffic:
         path = "%s/job-%s.jsonl" % (self.arena.folder, name)
         with open(path, "w", encoding="utf-8") as file:
             print(json.dumps({"noop": True, "array": "1-%d" % LARGE_JOB}), file=file)
-        command = self.arena.program("zkq") + ["submit", "--zk=" + forwarder.endpoint, "--timeout=%ds" % ANSWER_S, "--name=" + name, "--file=" + path]
+        command = self.arena.program("zkq") + [
+            "submit",
+            "--zk=" + forwarder.endpoint,
+            "--timeout=%ds" % ANSWER_S,
+            "--name=" + name,
+            "--file=" + path,
+        ]
         deadline = time.monotonic() + PROCESS_MAX_S
-        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                              env=self.arena.environment, cwd=self.arena.folder) as process:
+        with subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=self.arena.environment,
+            cwd=self.arena.folder,
+        ) as process:
             while not forwarder.swallowed and time.monotonic() < deadline:
                 try:
                     out, err = process.communicate(timeout=0.05)
@@ -436,15 +553,32 @@ class Traffic:
             with open(os.path.join(self.arena.folder, path), "wb") as file:
                 file.write(data)
             self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[say])
-            done = self.zkq("submit", "--name=" + say["name"], "--send=" + path, "--return=copy", "--priority=8", "--", "sh", "-c",
-                            COPIES_INPUT, hashlib.sha256(data).hexdigest(), *self.effect, "%.3f" % rng.uniform(0, 0.5), "0")
+            done = self.zkq(
+                "submit",
+                "--name=" + say["name"],
+                "--send=" + path,
+                "--return=copy",
+                "--priority=8",
+                "--",
+                "sh",
+                "-c",
+                COPIES_INPUT,
+                hashlib.sha256(data).hexdigest(),
+                *self.effect,
+                "%.3f" % rng.uniform(0, 0.5),
+                "0",
+            )
             self.answer_of_submit(who, n, done, 1)
             self.sent.update(dict.fromkeys(done.stdout.split(), file.name))
 
     def check_transfers(self):
         """Compares the output and the returned file of each such task that has succeeded. Returns their number."""
         results = {one: self.arena.record(self.arena.result_path(one)) or {} for one in self.sent}
-        self.odd += ["%s: %s" % (one, result["reason"]) for one, result in results.items() if result.get("reason_code") == "InputLost"]
+        self.odd += [
+            "%s: %s" % (one, result["reason"])
+            for one, result in results.items()
+            if result.get("reason_code") == "InputLost"
+        ]
         done = [one for one, result in results.items() if result.get("state") == "done"]
         for one in done:
             directory = self.sent[one] + ".returned"
@@ -468,7 +602,7 @@ class Traffic:
         mode = "finish" if self.long_ones else rng.choice(("finish", "requeue", "kill"))
         if self.ask(who, "worker drain", name, "--mode=" + mode) != NOTHING:
             self.pause(rng.uniform(0.2, 1.5))
-            self.ask(who, "worker resume", name)    # if that fails, restore() does it
+            self.ask(who, "worker resume", name)  # if that fails, restore() does it
 
     def change_limit(self, who, rng):
         if rng.random() < 0.3:
@@ -499,7 +633,9 @@ class Traffic:
 
     def zkq(self, command, *arguments, text=None):
         try:
-            return self.arena.zkq(*command.split(), "--timeout=%ds" % ANSWER_S, *arguments, text=text, seconds=PROCESS_MAX_S)
+            return self.arena.zkq(
+                *command.split(), "--timeout=%ds" % ANSWER_S, *arguments, text=text, seconds=PROCESS_MAX_S
+            )
         except subprocess.TimeoutExpired:
             raise AssertionError("zkq %s hangs" % command) from None
 
@@ -512,7 +648,7 @@ class Traffic:
             self.count(ids)
         elif done.returncode == NOTHING and not ids:
             self.history.tell(who, "submit", "fail", n, why=done.stderr[-200:])
-        elif self.restored and "no such task" in done.stderr:     # one that it was to wait for
+        elif self.restored and "no such task" in done.stderr:  # one that it was to wait for
             self.history.tell(who, "submit", "info", n, why=done.stderr[-200:])
         elif done.returncode == UNKNOWN:
             self.history.tell(who, "submit", "info", n, ids=ids + [None] * (count - len(ids)), why=done.stderr[-200:])

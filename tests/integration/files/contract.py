@@ -29,7 +29,7 @@ class Refused(Exception):
 
 @dataclasses.dataclass(frozen=True)
 class Version:
-    base: str | None    # the sent contents from which it was made
+    base: str | None  # the sent contents from which it was made
     writes: tuple = ()
 
     @property
@@ -41,15 +41,15 @@ class Version:
         return self.states[-1]
 
     def follows(self, other):
-        return self.writes[:len(other.writes)] == other.writes
+        return self.writes[: len(other.writes)] == other.writes
 
 
 @dataclasses.dataclass
 class Directory:
     files: dict
-    trash: list = dataclasses.field(default_factory=list)       # of pairs of a path and its contents
-    edited: dict = dataclasses.field(default_factory=dict)      # for a path, the time of the user's last edit
-    now: int = 0                                                # the number of commands so far
+    trash: list = dataclasses.field(default_factory=list)  # of pairs of a path and its contents
+    edited: dict = dataclasses.field(default_factory=dict)  # for a path, the time of the user's last edit
+    now: int = 0  # the number of commands so far
 
     def edit(self, writes):
         self.files = without_deleted(self.files | writes)
@@ -68,7 +68,7 @@ def select(tree, patterns):
     return {path: value for path, value in tree.items() if covers(patterns, path)}
 
 
-def choose(known, new):                                                                     # 2
+def choose(known, new):  # 2
     if known is None or new.follows(known):
         return new
     if known.follows(new):
@@ -86,13 +86,13 @@ def merge(sources):
     return merged
 
 
-def execute(task, sent, sources, now):                                                      # 1
+def execute(task, sent, sources, now):  # 1
     """Returns a Done, or None if the command fails."""
     given = merge(sources)
     for path, contents in sent.items():
         if path not in given or not given[path].writes:
             given[path] = Version(contents)
-        elif given[path].base is not None and contents not in given[path].states:           # 7
+        elif given[path].base is not None and contents not in given[path].states:  # 7
             raise Refused(OTHER_VERSION)
     writes = task.command(without_deleted({path: version.contents for path, version in given.items()}))
     if writes is None:
@@ -121,7 +121,7 @@ class Run:
     def is_changed(self, name):
         return name in self.done and self.done[name].sent != self.sent[name]
 
-    def choose_kept(self):                                                                  # 7
+    def choose_kept(self):  # 7
         for task in self.tasks:
             if self.is_changed(task.name) and not self.keeps or not self.done.keys() >= set(task.receive):
                 self.done.pop(task.name, None)
@@ -136,13 +136,15 @@ class Run:
             if task.name in self.done or not self.done.keys() >= set(task.receive):
                 continue
             try:
-                if done := execute(task, self.sent[task.name], [self.done[name] for name in task.receive], self.directory.now):
+                if done := execute(
+                    task, self.sent[task.name], [self.done[name] for name in task.receive], self.directory.now
+                ):
                     self.done[task.name] = done
             except Refused as error:
                 self.refusal = str(error)
         return self.done.keys() >= self.sent.keys()
 
-    def list_final(self):                                                                   # 3
+    def list_final(self):  # 3
         return [self.done[name] for name in self.sent if name in self.done and name not in self.received]
 
     def find_sent(self, task, path, version):
@@ -152,7 +154,7 @@ class Run:
             found += [self.find_sent(self.done[name].task, path, version) for name in task.receive]
         return next((contents for contents in found if contents is not None), None)
 
-    def check_edits(self, path, version, sent, local):                                      # 4, 7
+    def check_edits(self, path, version, sent, local):  # 4, 7
         first, last = version.writes[0], version.writes[-1]
         submitted = last.submitted if first.task in self.sent else first.submitted
         is_reused = submitted < self.directory.now
@@ -171,7 +173,7 @@ class Run:
         if is_edited:
             raise Refused(CONFLICT)
 
-    def restores(self, task, path):                                                         # 7
+    def restores(self, task, path):  # 7
         return path in self.sent[task.name] and path not in self.before and covers(set(task.returns) - {"."}, path)
 
     def plan(self, done, files, delivered):
@@ -186,7 +188,7 @@ class Run:
                 if local is None and self.restores(done.task, path):
                     writes[path] = version.contents
                 continue
-            if version.contents is None and sent is None and version.base is None:          # 5
+            if version.contents is None and sent is None and version.base is None:  # 5
                 continue
             if earlier and earlier.contents == version.contents:
                 continue
@@ -203,16 +205,20 @@ class Run:
             except Refused as error:
                 refusal = str(error)
                 continue
-            for path, contents in writes.items():                                           # 6
+            for path, contents in writes.items():  # 6
                 if contents is None or directory.files.get(path) and not contents:
                     directory.trash.append((path, directory.files[path]))
             directory.files = without_deleted(directory.files | writes)
-            delivered |= {path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes}
+            delivered |= {
+                path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes
+            }
         return Outcome(has_succeeded and not refusal, refusal, directory)
 
-    def changes_input(self, done):                                                          # 3
-        return any(version.writes or path not in self.directory.files and path in self.sent[done.task.name]
-                   for path, version in select(done.result, self.inputs).items())
+    def changes_input(self, done):  # 3
+        return any(
+            version.writes or path not in self.directory.files and path in self.sent[done.task.name]
+            for path, version in select(done.result, self.inputs).items()
+        )
 
     def list_outcomes(self, edits):
         """Returns an Outcome for each order in which the results can arrive. The user makes the edits meanwhile."""
@@ -226,7 +232,7 @@ class Run:
         return [self.write_back(order, has_succeeded) for order in itertools.permutations(ready)]
 
 
-def get(results, files, force):                                                             # 8
+def get(results, files, force):  # 8
     """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal
     patterns."""
     try:

@@ -35,8 +35,14 @@ OPERATIONS = {
     "total": "all=$(cat in/* 2>/dev/null || :); echo {2} $all >{1}",
 }
 # The sources of each task.
-SHAPES = {"task": [[]], "parallel": [[], [], []], "pair": [[], [0]], "chain": [[], [0], [1]], "join": [[], [], [0, 1]],
-          "fork": [[], [0], [0]]}
+SHAPES = {
+    "task": [[]],
+    "parallel": [[], [], []],
+    "pair": [[], [0]],
+    "chain": [[], [0], [1]],
+    "join": [[], [], [0, 1]],
+    "fork": [[], [0], [0]],
+}
 RETRIES = {"retry": [], "rerun": ["--reread", "--rerun-changed"], "keep": ["--reread", "--keep-results"]}
 REFUSED_MAX = 0.3
 
@@ -44,17 +50,30 @@ REFUSED_MAX = 0.3
 def cases():
     paths = st.lists(st.sampled_from(PATHS), min_size=2, max_size=2, unique=True)
     # None stands for the task's own input and output.
-    operation = st.tuples(st.sampled_from(list(OPERATIONS)), st.sampled_from([True, True, False]).flatmap(
-        lambda is_own: st.none() if is_own else paths))
-    task = st.fixed_dictionaries({"operations": st.lists(operation, min_size=1, max_size=2),
-                                  "send": st.sampled_from([["."], ["."], ["in"], ["in"], [], []]),
-                                  "return": st.sampled_from([["."], ["."], ["."], ["in"], ["out"], ["in", "out"]])})
-    return st.fixed_dictionaries({
-        "missing": st.sets(st.sampled_from(OUTPUTS + INPUTS[:1])).map(sorted),
-        "shape": st.sampled_from(list(SHAPES)), "tasks": st.lists(task, min_size=3, max_size=3),
-        "mode": st.sampled_from(["run", *RETRIES, "receive", "get"]), "yesterday": st.booleans(),
-        "broken": st.integers(0, 2), "follows": st.booleans(), "force": st.booleans(),
-        "edits": st.lists(st.tuples(st.sampled_from(["append", "append", "remove", "move"]), paths), max_size=2)})
+    operation = st.tuples(
+        st.sampled_from(list(OPERATIONS)),
+        st.sampled_from([True, True, False]).flatmap(lambda is_own: st.none() if is_own else paths),
+    )
+    task = st.fixed_dictionaries(
+        {
+            "operations": st.lists(operation, min_size=1, max_size=2),
+            "send": st.sampled_from([["."], ["."], ["in"], ["in"], [], []]),
+            "return": st.sampled_from([["."], ["."], ["."], ["in"], ["out"], ["in", "out"]]),
+        }
+    )
+    return st.fixed_dictionaries(
+        {
+            "missing": st.sets(st.sampled_from(OUTPUTS + INPUTS[:1])).map(sorted),
+            "shape": st.sampled_from(list(SHAPES)),
+            "tasks": st.lists(task, min_size=3, max_size=3),
+            "mode": st.sampled_from(["run", *RETRIES, "receive", "get"]),
+            "yesterday": st.booleans(),
+            "broken": st.integers(0, 2),
+            "follows": st.booleans(),
+            "force": st.booleans(),
+            "edits": st.lists(st.tuples(st.sampled_from(["append", "append", "remove", "move"]), paths), max_size=2),
+        }
+    )
 
 
 def to_shell(operations):
@@ -64,11 +83,22 @@ def to_shell(operations):
 def perform_one(tree, kind, source, target, word):
     text, line = tree.get(source), word + "\n"
     total = " ".join([word, *"".join(tree.get(path, "") for path in INPUTS).split()]) + "\n"
-    writes = {"make": {} if target in tree else {target: line}, "append": {source: (text or "") + line},
-              "blank": {target: ""}, "write": {target: line}, "total": {target: total}}
+    writes = {
+        "make": {} if target in tree else {target: line},
+        "append": {source: (text or "") + line},
+        "blank": {target: ""},
+        "write": {target: line},
+        "total": {target: total},
+    }
     if text is not None:
-        writes |= {"copy": {target: text}, "move": {source: None, target: text}, "remove": {source: None},
-                   "empty": {source: ""}, "touch": {source: text}, "collect": {source: None, target: tree.get(target, "") + text}}
+        writes |= {
+            "copy": {target: text},
+            "move": {source: None, target: text},
+            "remove": {source: None},
+            "empty": {source: ""},
+            "touch": {source: text},
+            "collect": {source: None, target: tree.get(target, "") + text},
+        }
     return writes.get(kind, {})
 
 
@@ -83,7 +113,9 @@ def perform(operations, tree):
 class Story:
     def __init__(self, trial, case):
         self.trial, self.case, self.local = trial, case, trial.directory / "local"
-        self.model = contract.Directory(DIRECTORIES | {path: "old-%s\n" % path for path in PATHS if path not in case["missing"]})
+        self.model = contract.Directory(
+            DIRECTORIES | {path: "old-%s\n" % path for path in PATHS if path not in case["missing"]}
+        )
         self.edits = [(kind, *paths, "user%d" % number) for number, (kind, paths) in enumerate(case["edits"])]
         self.done, self.scripts, self.ids = {}, {}, {}
         self.tasks = [self.make_task(number, sources) for number, sources in enumerate(SHAPES[case["shape"]])]
@@ -94,27 +126,44 @@ class Story:
 
     def make_task(self, number, sources):
         spec, name = self.case["tasks"][number], "s%d" % number
-        operations = [(kind, *(paths or (INPUTS[number], OUTPUTS[number])), "%s.%d" % (name, step))
-                      for step, (kind, paths) in enumerate(spec["operations"])]
+        operations = [
+            (kind, *(paths or (INPUTS[number], OUTPUTS[number])), "%s.%d" % (name, step))
+            for step, (kind, paths) in enumerate(spec["operations"])
+        ]
         broken = self.trial.directory / name
         # Within one tick of the kernel's clock, a worker cannot see that a file was rewritten with its old contents.
-        tick = 'touch t; until [ u -nt t ]; do touch u; done; rm t u'
+        tick = "touch t; until [ u -nt t ]; do touch u; done; rm t u"
         self.scripts[name] = "test ! -e %s; %s; %s" % (broken, tick, to_shell(operations))
         returns = self.case["tasks"][0 if self.case["mode"] == "get" else number]["return"]
-        return contract.Task(name, lambda tree: None if broken.exists() else perform(operations, tree), spec["send"], returns,
-                             ["s%d" % source for source in sources])
+        return contract.Task(
+            name,
+            lambda tree: None if broken.exists() else perform(operations, tree),
+            spec["send"],
+            returns,
+            ["s%d" % source for source in sources],
+        )
 
     def describe(self, tasks, edits=()):
         """Returns the arguments that submit the tasks. A command that precedes them stands in for the user."""
         editor = "(cd %s; %s)" % (self.local, to_shell(edits))
         if len(tasks) == 1:
-            task, = tasks
-            return [*("--send=" + path for path in task.send), *("--return=" + path for path in task.returns),
-                    *("--receive=" + self.ids[name] for name in task.receive), "--shell", editor + "; " + self.scripts[task.name]]
+            (task,) = tasks
+            return [
+                *("--send=" + path for path in task.send),
+                *("--return=" + path for path in task.returns),
+                *("--receive=" + self.ids[name] for name in task.receive),
+                "--shell",
+                editor + "; " + self.scripts[task.name],
+            ]
         stages = {"user": {"shell": editor}} if edits else {}
         for task in tasks:
-            fields = {"shell": self.scripts[task.name], "send": task.send, "return": task.returns, "receive": task.receive,
-                      "after": ["user"] * bool(edits)}
+            fields = {
+                "shell": self.scripts[task.name],
+                "send": task.send,
+                "return": task.returns,
+                "receive": task.receive,
+                "after": ["user"] * bool(edits),
+            }
             stages[task.name] = {key: value for key, value in fields.items() if value}
         (self.local / "p.yaml").write_text("---\n" + json.dumps({"stages": stages}))
         return ["p.yaml"]
@@ -150,7 +199,7 @@ class Story:
             kind = "the files or the trash differ" if found[0] == wanted[0][0] else "the exit status differs"
             raise Wrong(kind + " from the contract", found, wanted[0], outcomes[0].refusal)
         outcome = outcomes[wanted.index(found)]
-        for path, _ in outcome.directory.trash[len(self.model.trash):]:
+        for path, _ in outcome.directory.trash[len(self.model.trash) :]:
             self.trial.note("trash")
             if path not in ended.stderr.partition(" deleted or emptied file")[2].partition("may be the only copies")[0]:
                 raise Wrong("a file has moved to the trash without a message", path)
@@ -185,9 +234,13 @@ class Story:
         broken.unlink()
         self.edit()
         # A single task has no results to keep, and a plain command has no files to read again.
-        options = RETRIES[mode] if len(self.tasks) > 1 else RETRIES[mode][:len(self.tasks[0].send)]
-        self.follow(["retry", "--follow", *options, "last"], self.tasks, stored=first if mode == "retry" else None,
-                    keeps=mode == "keep")
+        options = RETRIES[mode] if len(self.tasks) > 1 else RETRIES[mode][: len(self.tasks[0].send)]
+        self.follow(
+            ["retry", "--follow", *options, "last"],
+            self.tasks,
+            stored=first if mode == "retry" else None,
+            keeps=mode == "keep",
+        )
 
     def play_receive(self):
         if all(self.start([task]) for task in self.tasks[:-1]):

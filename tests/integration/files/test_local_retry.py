@@ -27,25 +27,25 @@ from harness.userdir import TRASH, read_trash
 
 # What a command does to its item $f, whose base name is $n. Those of REMOVALS come last.
 EDITS = {
-    "append": 'echo again >>$f',
+    "append": "echo again >>$f",
     "replace": 'sed -i "s/^/>/" $f',
-    "clean": 'if grep -q NA $f; then sed -i /NA/d $f; fi',
-    "touch": 'touch $f',
-    "chmod": '[ ! -e settings ] || chmod 644 settings',
-    "convert": 'mkdir -p out; sort $f >out/$n.txt',
-    "copy": 'mkdir -p out; cp -p $f out/$n.copy.txt',
-    "beside": 'sort -r $f >$f.txt',
-    "cache": 'mkdir -p cache; echo $n >cache/last',
+    "clean": "if grep -q NA $f; then sed -i /NA/d $f; fi",
+    "touch": "touch $f",
+    "chmod": "[ ! -e settings ] || chmod 644 settings",
+    "convert": "mkdir -p out; sort $f >out/$n.txt",
+    "copy": "mkdir -p out; cp -p $f out/$n.copy.txt",
+    "beside": "sort -r $f >$f.txt",
+    "cache": "mkdir -p cache; echo $n >cache/last",
 }
 REMOVALS = {
-    "compress": 'gzip -nf $f',
-    "rename": 'mv $f $f.old',
-    "archive": 'mkdir -p done; mv $f done/',
-    "bundle": 'mkdir -p out; gzip -nc $f >out/$n.gz; rm $f',
-    "collect": 'mkdir -p done; cat $f >>done/$n; rm $f',
-    "hide": 'mkdir -p cache; mv $f cache/',
-    "rotate": 'mkdir -p done; cp $f done/; : >$f',
-    "delete": 'rm $f',
+    "compress": "gzip -nf $f",
+    "rename": "mv $f $f.old",
+    "archive": "mkdir -p done; mv $f done/",
+    "bundle": "mkdir -p out; gzip -nc $f >out/$n.gz; rm $f",
+    "collect": "mkdir -p done; cat $f >>done/$n; rm $f",
+    "hide": "mkdir -p cache; mv $f cache/",
+    "rotate": "mkdir -p done; cp $f done/; : >$f",
+    "delete": "rm $f",
 }
 WORK = """#!/bin/sh -e
 for f; do
@@ -66,19 +66,35 @@ REFUSED_MAX = 0.3
 
 
 def cases():
-    failure = st.fixed_dictionaries({
-        "cause": st.sampled_from(CAUSES), "item": st.integers(0, ITEMS - 1), "follows": st.sampled_from([True, True, False]),
-        "cleans": st.booleans(),
-        "keeps": st.booleans(), "rereads": st.booleans(), "also_edits": st.sampled_from([None] * 10 + ["input", "output"])})
-    return st.fixed_dictionaries({
-        "form": st.sampled_from(["array", "array", "pipeline", "pipeline", "task"]),
-        "send": st.sampled_from(["{}", "{}", "in", "."]), "report_send": st.sampled_from(["settings", "."]),
-        "excludes_out": st.booleans(), "has_old_output": st.booleans(),
-        "edits": st.lists(st.sampled_from(list(EDITS)), min_size=1, max_size=3, unique=True),
-        "removal": st.sampled_from([None] * 10 + list(REMOVALS)),
-        "return": st.sampled_from(PATTERNS), "passed": st.sampled_from([["."], ["."], ["*"], ["in"], ["in/*"]]),
-        "rounds": st.lists(st.lists(failure, max_size=2, unique_by=lambda one: one["item"]), min_size=1, max_size=2),
-        "first_failure": st.none() | failure, "repeats_by_retry": st.booleans()})
+    failure = st.fixed_dictionaries(
+        {
+            "cause": st.sampled_from(CAUSES),
+            "item": st.integers(0, ITEMS - 1),
+            "follows": st.sampled_from([True, True, False]),
+            "cleans": st.booleans(),
+            "keeps": st.booleans(),
+            "rereads": st.booleans(),
+            "also_edits": st.sampled_from([None] * 10 + ["input", "output"]),
+        }
+    )
+    return st.fixed_dictionaries(
+        {
+            "form": st.sampled_from(["array", "array", "pipeline", "pipeline", "task"]),
+            "send": st.sampled_from(["{}", "{}", "in", "."]),
+            "report_send": st.sampled_from(["settings", "."]),
+            "excludes_out": st.booleans(),
+            "has_old_output": st.booleans(),
+            "edits": st.lists(st.sampled_from(list(EDITS)), min_size=1, max_size=3, unique=True),
+            "removal": st.sampled_from([None] * 10 + list(REMOVALS)),
+            "return": st.sampled_from(PATTERNS),
+            "passed": st.sampled_from([["."], ["."], ["*"], ["in"], ["in/*"]]),
+            "rounds": st.lists(
+                st.lists(failure, max_size=2, unique_by=lambda one: one["item"]), min_size=1, max_size=2
+            ),
+            "first_failure": st.none() | failure,
+            "repeats_by_retry": st.booleans(),
+        }
+    )
 
 
 def read_files(top):
@@ -97,8 +113,10 @@ def find_words(text):
 def matches(name, patterns):
     """As in the shell, where a directory stands for its contents."""
     parts = name.split("/")
-    return any(pattern == "." or len(parts) > pattern.count("/") and all(map(fnmatch.fnmatchcase, parts, pattern.split("/")))
-               for pattern in patterns)
+    return any(
+        pattern == "." or len(parts) > pattern.count("/") and all(map(fnmatch.fnmatchcase, parts, pattern.split("/")))
+        for pattern in patterns
+    )
 
 
 class Round:
@@ -116,12 +134,14 @@ class Round:
         if any(one.startswith("out") for one in self.patterns) and "convert" not in self.edits:
             self.edits.append("convert")
         if self.form == "pipeline" and "cache" in self.edits:
-            self.edits.remove("cache")      # the next stage could not choose among the versions
-        self.excluded = ["cache"] + ["out"] * (case["excludes_out"] and any(one.startswith("out") for one in self.patterns))
-        self.late_edits = {}                # of files that a successful member has read or written: name, text
-        self.has_cleaned = False            # the user has removed the outputs before a retry
-        self.has_kept_results = False       # although a correction has changed their members
-        self.has_outdated_result = False    # the user has chosen to go on with an old version of the input
+            self.edits.remove("cache")  # the next stage could not choose among the versions
+        self.excluded = ["cache"] + ["out"] * (
+            case["excludes_out"] and any(one.startswith("out") for one in self.patterns)
+        )
+        self.late_edits = {}  # of files that a successful member has read or written: name, text
+        self.has_cleaned = False  # the user has removed the outputs before a retry
+        self.has_kept_results = False  # although a correction has changed their members
+        self.has_outdated_result = False  # the user has chosen to go on with an old version of the input
 
     def zkq(self, *arguments):
         return self.trial.zkq(*arguments, cwd=self.local, env={"ZKQ_LAST": str(self.trial.directory / "last")})
@@ -156,9 +176,29 @@ class Round:
         self.write_script()
         self.write("report.sh", REPORT % {"flags": self.flags})
         self.write("list", "".join(item + "\n" for item in self.items))
-        self.write("p.yaml", "---\n" + json.dumps({"exclude": self.excluded, "stages": {
-            "work": {"each": "list", "send": self.send, "command": ["./work.sh", "{}"], "return": self.case["passed"]},
-            "report": {"receive": "work", "send": self.case["report_send"], "command": ["./report.sh"], "return": self.patterns}}}))
+        self.write(
+            "p.yaml",
+            "---\n"
+            + json.dumps(
+                {
+                    "exclude": self.excluded,
+                    "stages": {
+                        "work": {
+                            "each": "list",
+                            "send": self.send,
+                            "command": ["./work.sh", "{}"],
+                            "return": self.case["passed"],
+                        },
+                        "report": {
+                            "receive": "work",
+                            "send": self.case["report_send"],
+                            "command": ["./report.sh"],
+                            "return": self.patterns,
+                        },
+                    },
+                }
+            ),
+        )
         for failure in self.failures:
             self.set_broken(failure, True)
 
@@ -171,7 +211,9 @@ class Round:
         if failure["cause"] == "stray" and self.form == "pipeline" and self.case["report_send"] == ".":
             return "in/stray"
         if failure["cause"] == "machine":
-            return self.flags / ("report" if self.form == "pipeline" and failure["item"] == 0 else "%d.csv" % failure["item"])
+            return self.flags / (
+                "report" if self.form == "pipeline" and failure["item"] == 0 else "%d.csv" % failure["item"]
+            )
         return self.items[failure["item"]]
 
     def set_broken(self, failure, is_broken):
@@ -190,10 +232,16 @@ class Round:
         return [number for number in range(ITEMS) if all(one["item"] != number for one in self.failures)]
 
     def submit(self, follows):
-        options = ["--send=" + self.send, *("--return=" + one for one in self.patterns),
-                   *("--exclude=" + one for one in self.excluded)]
-        words = {"pipeline": ["p.yaml"], "array": [*options, "--each=list", "./work.sh", "{}"],
-                 "task": [*options, "./work.sh", *self.items]}[self.form]
+        options = [
+            "--send=" + self.send,
+            *("--return=" + one for one in self.patterns),
+            *("--exclude=" + one for one in self.excluded),
+        ]
+        words = {
+            "pipeline": ["p.yaml"],
+            "array": [*options, "--each=list", "./work.sh", "{}"],
+            "task": [*options, "./work.sh", *self.items],
+        }[self.form]
         return self.zkq(*(["run"] if follows else ["submit", "--wait"]), *words)
 
     def retry(self, failed, failure, follows):
@@ -215,7 +263,12 @@ class Round:
         done = self.zkq(*words)
         purpose = "to keep its old results" if failure["keeps"] else "to run that work again"
         if proposal := re.search(purpose + ": zkq (.*)", done.stderr):
-            if self.send == "{}" and failure["cause"] in ("input", "machine") and not self.late_edits and len(self.failures) == 1:
+            if (
+                self.send == "{}"
+                and failure["cause"] in ("input", "machine")
+                and not self.late_edits
+                and len(self.failures) == 1
+            ):
                 raise Wrong("a member counts as changed, although the user has changed none of its files")
             self.trial.note(purpose)
             done = self.zkq(*shlex.split(proposal[1]))
@@ -274,11 +327,14 @@ class Round:
             if self.send != "{}":
                 names += [name for name in self.before if name != item and (self.form != "task" or name in self.after)]
             patterns = self.case["passed"] if self.form == "pipeline" else self.patterns
-            if any(one.startswith(("in/", "{}")) and not any(matches(name, [one.replace("{}", item)]) for name in names)
-                   for one in patterns):
+            if any(
+                one.startswith(("in/", "{}")) and not any(matches(name, [one.replace("{}", item)]) for name in names)
+                for one in patterns
+            ):
                 return True
         return self.form == "pipeline" and any(
-            one.startswith("in/") and not any(matches(name, [one]) for name in self.after) for one in self.patterns)
+            one.startswith("in/") and not any(matches(name, [one]) for name in self.after) for one in self.patterns
+        )
 
     # ---- the comparison ----
 
@@ -303,7 +359,12 @@ class Round:
             raise Wrong("a failure was not reported")
         found, original = read_files(self.local), read_files(self.original)
         for name, text in original.items():
-            if name not in found or found[name] != text and not name.endswith((".txt", ".gz", ".old")) and not name.startswith("done/"):
+            if (
+                name not in found
+                or found[name] != text
+                and not name.endswith((".txt", ".gz", ".old"))
+                and not name.startswith("done/")
+            ):
                 raise Wrong("unfinished work has changed its input", name)
         if not has_followed or self.form != "array" or self.late_edits or self.case["removal"]:
             return
@@ -324,7 +385,11 @@ class Round:
             path = self.local / name
             if name not in found and name in self.after:
                 raise Wrong("a file was deleted that a local run keeps", name)
-            if text and not (path.exists() and path.stat().st_size) and (name, (self.original / name).read_bytes()) not in trash:
+            if (
+                text
+                and not (path.exists() and path.stat().st_size)
+                and (name, (self.original / name).read_bytes()) not in trash
+            ):
                 raise Wrong("write-back has destroyed contents that scp would have left", name)
 
     def check_end(self, done):
@@ -372,7 +437,9 @@ def run_case(trial, case):
             failures = [case["first_failure"]]
         if number > 0:
             trial.note("second round")
-        if not Round(trial, case, failures, words).run(number > 0 and case["form"] == "pipeline" and case["repeats_by_retry"]):
+        if not Round(trial, case, failures, words).run(
+            number > 0 and case["form"] == "pipeline" and case["repeats_by_retry"]
+        ):
             break
 
 

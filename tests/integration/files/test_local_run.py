@@ -30,32 +30,54 @@ REFUSED_MAX = 0.55
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid=%d" % NOBODY, "--regid=%d" % NOBODY, "--clear-groups"]
 OUTSIDE = "/nonexistent/outside"
-NAMES = ["a.txt", "b.txt", "c", "d", "d/e", "d/f.txt", "d/e/g", "out", "out/1", "out/2", "out/s/3", ".env", ".git/HEAD", ".cache", "x y*é"]
+NAMES = [
+    "a.txt",
+    "b.txt",
+    "c",
+    "d",
+    "d/e",
+    "d/f.txt",
+    "d/e/g",
+    "out",
+    "out/1",
+    "out/2",
+    "out/s/3",
+    ".env",
+    ".git/HEAD",
+    ".cache",
+    "x y*é",
+]
 TEXTS = ["", "one", "two", "#![no_std]", "a longer text"]
 OLD_TIMES = ["1000000000.1", "1000000000.900000001", "1200000000"]
-RECENT_NS = 1500000000 * 10 ** 9
+RECENT_NS = 1500000000 * 10**9
 # Each operation may fail, which changes nothing, or the same in every copy.
 OPERATIONS = {
-    "write": 'parent {0}; printf %s {1} >{0}',
-    "replace": 'parent {0}; rm -rf {0}; printf %s {1} >{0}',
-    "append": 'printf %s {1} >>{0}',
-    "disguise": '[ -f {0} ] && t=$(stat -Lc %.9Y {0}) && printf %s {1} >{0} && touch -d @$t {0}',
-    "delete": 'rm -rf {0}',
-    "directory": 'parent {0}; [ -d {0} ] || rm -f {0}; mkdir {0}',
-    "rename": '[ -e {0} ] && parent {1} && mv -T {0} {1}',
-    "link": 'parent {0}; rm -rf {0}; ln -s {1} {0}',
-    "up": 'mkdir -p d && [ ! -L d ] && ln -s ../{0} d/up',
-    "mode": 'if [ -d {0} ]; then chmod {2} {0}; else chmod {1} {0}; fi',
-    "time": '[ -f {0} ] && touch -d @{1} {0}',
+    "write": "parent {0}; printf %s {1} >{0}",
+    "replace": "parent {0}; rm -rf {0}; printf %s {1} >{0}",
+    "append": "printf %s {1} >>{0}",
+    "disguise": "[ -f {0} ] && t=$(stat -Lc %.9Y {0}) && printf %s {1} >{0} && touch -d @$t {0}",
+    "delete": "rm -rf {0}",
+    "directory": "parent {0}; [ -d {0} ] || rm -f {0}; mkdir {0}",
+    "rename": "[ -e {0} ] && parent {1} && mv -T {0} {1}",
+    "link": "parent {0}; rm -rf {0}; ln -s {1} {0}",
+    "up": "mkdir -p d && [ ! -L d ] && ln -s ../{0} d/up",
+    "mode": "if [ -d {0} ]; then chmod {2} {0}; else chmod {1} {0}; fi",
+    "time": "[ -f {0} ] && touch -d @{1} {0}",
     "large": 'parent {0}; cat "$LARGE" >{0}',
 }
 PRELUDE = 'umask 022; exec 2>/dev/null; parent() { case $1 in */*) [ -d "${1%/*}" ] || mkdir -p "${1%/*}"; esac; }; '
 # What the command sees. The times of new files differ between two runs.
-LISTING = (r"find . -mindepth 1 -type f ! -newermt @1500000000 -printf '%P %m %T@\n' -o -type l -printf '%P -> %l\n' "
-           r"-o -printf '%P %y %m\n'; find . -type f -print0 | xargs -0r cksum")
+LISTING = (
+    r"find . -mindepth 1 -type f ! -newermt @1500000000 -printf '%P %m %T@\n' -o -type l -printf '%P -> %l\n' "
+    r"-o -printf '%P %y %m\n'; find . -type f -print0 | xargs -0r cksum"
+)
 # A pattern that matches nothing fails the task.
-RETURNS = {(".",): ":", ("*",): "[ -L b ] || true >>b", ("out",): "[ -e out ] || [ -L out ] || mkdir out",
-           ("out", "*.txt"): "[ -e out ] || [ -L out ] || mkdir out; [ -L a.txt ] || true >>a.txt"}
+RETURNS = {
+    (".",): ":",
+    ("*",): "[ -L b ] || true >>b",
+    ("out",): "[ -e out ] || [ -L out ] || mkdir out",
+    ("out", "*.txt"): "[ -e out ] || [ -L out ] || mkdir out; [ -L a.txt ] || true >>a.txt",
+}
 
 # value is the contents or the target. time is None unless a command has set it.
 Entry = collections.namedtuple("Entry", "type value mode time")
@@ -65,23 +87,40 @@ def cases(has_store):
     name, text = st.sampled_from(NAMES), st.sampled_from(TEXTS)
     write = st.tuples(st.just("write"), name, text)
     operation = st.one_of(
-        write, st.tuples(st.sampled_from(["replace", "append", "disguise"]), name, text),
-        st.tuples(st.just("delete"), name), st.tuples(st.just("directory"), name), st.tuples(st.just("rename"), name, name),
-        st.tuples(st.just("link"), name, st.sampled_from(["a.txt", "d", "e", "missing", OUTSIDE])) | st.just(("up", "a.txt")),
-        st.tuples(st.just("mode"), name, st.sampled_from(["600", "755", "444", "664"]), st.sampled_from(["700", "775", "555"])),
-        st.tuples(st.just("time"), name, st.sampled_from(OLD_TIMES)), *[st.tuples(st.just("large"), name)] * has_store)
-    step = st.fixed_dictionaries({
-        "form": st.sampled_from(["task", "task", "array", "each", "pipeline"]),
-        "how": st.sampled_from(["run", "run", "run", "submit", "retry", "cron", "get"]),
-        "send": st.sampled_from([".", ".", ".", "d", None]),
-        "exclude": st.sampled_from([None] * 6 + ["b.txt", "out"]),
-        "return": st.sampled_from([(".",), (".",), *RETURNS]),
-        "commands": st.lists(st.lists(operation, min_size=1, max_size=5), min_size=2, max_size=3),
-        "may_collide": st.sampled_from([False, False, True]),
-        "edits": st.just([]) | st.lists(operation, max_size=2)})
-    return st.fixed_dictionaries({
-        "omitted": st.sets(name, max_size=8).map(sorted), "tree": st.lists(operation, max_size=6),
-        "steps": st.one_of([st.lists(step, min_size=count, max_size=count) for count in (1, 1, 2)]), "umask": st.sampled_from([0o022, 0o022, 0o077]), "nobody": st.booleans()})
+        write,
+        st.tuples(st.sampled_from(["replace", "append", "disguise"]), name, text),
+        st.tuples(st.just("delete"), name),
+        st.tuples(st.just("directory"), name),
+        st.tuples(st.just("rename"), name, name),
+        st.tuples(st.just("link"), name, st.sampled_from(["a.txt", "d", "e", "missing", OUTSIDE]))
+        | st.just(("up", "a.txt")),
+        st.tuples(
+            st.just("mode"), name, st.sampled_from(["600", "755", "444", "664"]), st.sampled_from(["700", "775", "555"])
+        ),
+        st.tuples(st.just("time"), name, st.sampled_from(OLD_TIMES)),
+        *[st.tuples(st.just("large"), name)] * has_store,
+    )
+    step = st.fixed_dictionaries(
+        {
+            "form": st.sampled_from(["task", "task", "array", "each", "pipeline"]),
+            "how": st.sampled_from(["run", "run", "run", "submit", "retry", "cron", "get"]),
+            "send": st.sampled_from([".", ".", ".", "d", None]),
+            "exclude": st.sampled_from([None] * 6 + ["b.txt", "out"]),
+            "return": st.sampled_from([(".",), (".",), *RETURNS]),
+            "commands": st.lists(st.lists(operation, min_size=1, max_size=5), min_size=2, max_size=3),
+            "may_collide": st.sampled_from([False, False, True]),
+            "edits": st.just([]) | st.lists(operation, max_size=2),
+        }
+    )
+    return st.fixed_dictionaries(
+        {
+            "omitted": st.sets(name, max_size=8).map(sorted),
+            "tree": st.lists(operation, max_size=6),
+            "steps": st.one_of([st.lists(step, min_size=count, max_size=count) for count in (1, 1, 2)]),
+            "umask": st.sampled_from([0o022, 0o022, 0o077]),
+            "nobody": st.booleans(),
+        }
+    )
 
 
 def to_shell(operations):
@@ -105,8 +144,12 @@ def read_tree(top, prefix=""):
             tree.update(read_tree(item, name + "/"))
         else:
             data = pathlib.Path(item).read_bytes()
-            tree[name] = Entry("file", abbreviate(data), stat.S_IMODE(info.st_mode),
-                               info.st_mtime_ns if info.st_mtime_ns < RECENT_NS else None)
+            tree[name] = Entry(
+                "file",
+                abbreviate(data),
+                stat.S_IMODE(info.st_mode),
+                info.st_mtime_ns if info.st_mtime_ns < RECENT_NS else None,
+            )
     return tree
 
 
@@ -141,9 +184,14 @@ def is_covered(name, patterns):
 
 def find_overlap(one, other):
     """Returns the names that two sets of changes change differently, and whether they might obstruct each other."""
+
     def obstructs(upper, lower):
-        return any(name != top and is_below(name, top) and lower[name] and not (entry and entry.type == "directory")
-                   for top, entry in upper.items() for name in lower)
+        return any(
+            name != top and is_below(name, top) and lower[name] and not (entry and entry.type == "directory")
+            for top, entry in upper.items()
+            for name in lower
+        )
+
     different = [name for name in one if name in other and not is_same(one[name], other[name])]
     return different, bool(different) or obstructs(one, other) or obstructs(other, one)
 
@@ -163,15 +211,26 @@ class Step:
 
     def shell(self, text, directory):
         text = "LARGE=%s/large; %s%s" % (self.trial.cluster.folder, PRELUDE, text)
-        return subprocess.run(AS_NOBODY * self.is_nobody + ["sh", "-c", text], cwd=directory, check=False, text=True,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=self.trial.cluster.environment).stdout
+        return subprocess.run(
+            AS_NOBODY * self.is_nobody + ["sh", "-c", text],
+            cwd=directory,
+            check=False,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            env=self.trial.cluster.environment,
+        ).stdout
 
     def zkq(self, *arguments, text=None):
         command = AS_NOBODY * self.is_nobody + self.trial.cluster.program("zkq") + list(arguments)
         previous = os.umask(self.umask)
         try:
-            return self.trial.run(command, cwd=self.local, text=text, env={
-                "ZKQ_QUEUE": "nobody" if self.is_nobody else "default", "ZKQ_LAST": str(self.directory / "last")})
+            return self.trial.run(
+                command,
+                cwd=self.local,
+                text=text,
+                env={"ZKQ_QUEUE": "nobody" if self.is_nobody else "default", "ZKQ_LAST": str(self.directory / "last")},
+            )
         finally:
             os.umask(previous)
 
@@ -195,17 +254,26 @@ class Step:
         return self.exclude in name.split("/")
 
     def is_requested(self, name):
-        return is_covered(name, self.patterns) and (self.how == "get" or not self.is_excluded(name)
-                                                    or self.exclude in self.patterns and is_below(name, self.exclude))
+        return is_covered(name, self.patterns) and (
+            self.how == "get"
+            or not self.is_excluded(name)
+            or self.exclude in self.patterns
+            and is_below(name, self.exclude)
+        )
 
     def choose_operations(self):
         """Unless members may collide, each gets the operations on its own files."""
         commands, owners = self.spec["commands"], {}
         if self.form == "pipeline" or self.spec["may_collide"]:
             return commands
-        return [[(kind, *words) for kind, *words in command
-                 if all(owners.setdefault(word.partition("/")[0], index) == index for word in words if word in NAMES)]
-                for index, command in enumerate(commands)]
+        return [
+            [
+                (kind, *words)
+                for kind, *words in command
+                if all(owners.setdefault(word.partition("/")[0], index) == index for word in words if word in NAMES)
+            ]
+            for index, command in enumerate(commands)
+        ]
 
     def prepare(self):
         """Chooses the commands, and runs them in copies."""
@@ -218,18 +286,20 @@ class Step:
         if getattr(self.before.get("out"), "type", None) == "link":
             self.patterns = (".",)
         self.items = [name for name, entry in sorted(self.before.items()) if entry.type == "file" and "/" not in name]
-        del self.items[len(self.commands):]
+        del self.items[len(self.commands) :]
         if self.form == "task" or self.form == "each" and not self.items:
             self.form, self.commands = "task", self.commands[:1]
         if self.form == "each":
-            self.commands = [command + "echo changed >>%s; " % shlex.quote(item) for command, item in zip(self.commands, self.items)]
+            self.commands = [
+                command + "echo changed >>%s; " % shlex.quote(item) for command, item in zip(self.commands, self.items)
+            ]
         if self.how == "get" or self.how == "retry" and self.form in ("array", "each"):
             self.edits = ""
         for index, command in enumerate(self.commands):
             is_returned = self.form != "pipeline" or index == len(self.commands) - 1
             self.commands[index] = "%s; %s%s; " % (LISTING, command, RETURNS[self.patterns] if is_returned else ":")
-        self.members, self.listing = [], []     # for each member, what it was sent and what it has left
-        self.written = []                       # and the files that it has written to, even without a difference
+        self.members, self.listing = [], []  # for each member, what it was sent and what it has left
+        self.written = []  # and the files that it has written to, even without a difference
         for index, command in enumerate(["".join(self.commands)] if self.form == "pipeline" else self.commands):
             top = self.items[index] if self.form == "each" else self.send
             copy = self.copy(lambda name: top and is_below(name, top) and not self.is_excluded(name))
@@ -238,8 +308,13 @@ class Step:
             self.listing += self.shell(command, copy).splitlines()
             left = read_tree(copy)
             self.members.append((sent, left))
-            self.written.append({name: left[name] for name, ctime in read_ctimes(copy, left).items()
-                                 if ctime != ctimes.get(name) and self.is_requested(name)})
+            self.written.append(
+                {
+                    name: left[name]
+                    for name, ctime in read_ctimes(copy, left).items()
+                    if ctime != ctimes.get(name) and self.is_requested(name)
+                }
+            )
         self.edited = self.before
         if self.edits:
             copy = self.copy(lambda name: True)
@@ -250,12 +325,16 @@ class Step:
 
     def write_scripts(self):
         """The member that starts first stands in for the user. The last one fails while the file "broken" exists."""
-        edit = "[ ! -e {0}/broken ] && mkdir {0}/edited && (cd {1} && {2} :); ".format(self.directory, self.local, self.edits)
+        edit = "[ ! -e {0}/broken ] && mkdir {0}/edited && (cd {1} && {2} :); ".format(
+            self.directory, self.local, self.edits
+        )
         for number, command in enumerate(self.commands, 1):
             check = "[ ! -e %s/broken ] || exit 3" % self.directory if number == len(self.commands) else ":"
             is_editor = self.edits and (self.form != "pipeline" or number == len(self.commands))
-            (self.directory / str(number)).write_text("LARGE=%s/large; %s%s%s%s\n" % (
-                self.trial.cluster.folder, PRELUDE, edit if is_editor else "", command, check))
+            (self.directory / str(number)).write_text(
+                "LARGE=%s/large; %s%s%s%s\n"
+                % (self.trial.cluster.folder, PRELUDE, edit if is_editor else "", command, check)
+            )
 
     def make_options(self):
         options = ["--return=" + one for one in self.patterns]
@@ -322,8 +401,11 @@ class Step:
             old = None if name in sent else self.edited.get(name)
             if entry and old and old.type != entry.type and (old.type, entry.type) != ("file", "link"):
                 return "a file that was not sent has another type"
-            if entry and entry.type != "directory" and any(
-                    one != name and is_below(one, name) and one not in sent for one in self.edited):
+            if (
+                entry
+                and entry.type != "directory"
+                and any(one != name and is_below(one, name) and one not in sent for one in self.edited)
+            ):
                 return "a replaced directory has files that were not sent"
             # The copy lacks such a directory, so the command has created a writable one there.
             parent = None if os.path.dirname(name) in sent else self.edited.get(os.path.dirname(name))
@@ -373,9 +455,16 @@ class Step:
             self.follow_advice(done)
         for name in found.keys() | self.edited.keys():
             old, versions = self.edited.get(name), [changes[name] for changes in members if name in changes]
-            if not is_same(old, found.get(name)) and not any(self.has_arrived(name, one, found.get(name), old) for one in versions):
+            if not is_same(old, found.get(name)) and not any(
+                self.has_arrived(name, one, found.get(name), old) for one in versions
+            ):
                 raise Wrong("a refusal has damaged a file", name, found.get(name))
-        if len(members) == 1 and find_overlap(members[0], user)[0] and self.conflicts and find_changes(self.edited, found):
+        if (
+            len(members) == 1
+            and find_overlap(members[0], user)[0]
+            and self.conflicts
+            and find_changes(self.edited, found)
+        ):
             raise Wrong("a result with a conflict was applied in part", find_changes(self.edited, found))
 
     def check_success(self, done, found, members):
@@ -385,9 +474,9 @@ class Step:
         for name in found.keys() | wanted.keys():
             entry, old = wanted.get(name), self.edited.get(name)
             if not entry and any(wanted[one] and one != name and is_below(one, name) for one in wanted):
-                continue    # a directory that is not empty
+                continue  # a directory that is not empty
             if not entry and old and old.type == "directory" and len(members) > 1 and name in found:
-                continue    # it was not empty when the member that deleted it ended
+                continue  # it was not empty when the member that deleted it ended
             if name not in changed and not is_same(entry, found.get(name)):
                 raise Wrong("a file that the task left alone has changed", name, entry, found.get(name))
             # As with mkdir -p, the first member that creates a directory determines its mode.
@@ -399,14 +488,26 @@ class Step:
             self.check_times_and_strays(done, found)
 
     def check_times_and_strays(self, done, found):
-        (sent, left), = self.members
+        ((sent, left),) = self.members
         for name, entry in left.items():
-            if (self.is_requested(name) and self.before.get(name) == self.edited.get(name) and not self.edits
-                    and name in found and found[name].time != entry.time):
+            if (
+                self.is_requested(name)
+                and self.before.get(name) == self.edited.get(name)
+                and not self.edits
+                and name in found
+                and found[name].time != entry.time
+            ):
                 raise Wrong("a file has another time", name, entry, found[name])
-        strays = [name for name, entry in found.items() if name not in sent and name not in left and entry.type != "directory"
-                  and self.is_requested(name) and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"
-                  and self.is_excluded(name) == self.is_excluded(os.path.dirname(name))]
+        strays = [
+            name
+            for name, entry in found.items()
+            if name not in sent
+            and name not in left
+            and entry.type != "directory"
+            and self.is_requested(name)
+            and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"
+            and self.is_excluded(name) == self.is_excluded(os.path.dirname(name))
+        ]
         if strays and not any(name.partition("/")[0] in done.stderr for name in strays):
             raise Wrong("a file remains in a returned directory without a message", strays)
 
@@ -431,41 +532,82 @@ class Step:
 
     def check(self, done):
         found, user = read_tree(self.local), find_changes(self.before, self.edited)
-        members = [{name: entry for name, entry in find_changes(sent, left).items() if self.is_requested(name)}
-                   for sent, left in self.members]
+        members = [
+            {name: entry for name, entry in find_changes(sent, left).items() if self.is_requested(name)}
+            for sent, left in self.members
+        ]
         self.check_nothing_is_destroyed(found)
-        if self.how in ("run", "submit", "cron") and done.stdout and sorted(done.stdout.splitlines()) != sorted(self.listing):
+        if (
+            self.how in ("run", "submit", "cron")
+            and done.stdout
+            and sorted(done.stdout.splitlines()) != sorted(self.listing)
+        ):
             raise Wrong("the task has seen other files", set(done.stdout.splitlines()) ^ set(self.listing))
         for name, entry in user.items():
             is_kept = is_same(entry, found.get(name)) or name not in self.members[0][0] and not entry
             if not is_kept and (entry or all(name in sent for sent, _ in self.members)):
                 raise Wrong("a local change was destroyed", name, entry, found.get(name))
         # To delete a file that was not sent is no conflict, and neither is to create a directory that exists.
-        self.conflicts = [name for (sent, _), changes in zip(self.members, members) for name in find_overlap(changes, user)[0]
-                          if name in sent or user[name] and user[name][:2] != changes[name][:2]]
-        collisions = [name for one, other in itertools.combinations(members, 2) for name in find_overlap(one, other)[0]
-                      if not one[name] or not other[name] or one[name][:2] != other[name][:2]]
-        reasons = ["the user and the task changed the same file" for changes in members if find_overlap(changes, user)[1]]
-        reasons += ["two members changed the same file" for pair in itertools.combinations(members, 2) if find_overlap(*pair)[1]]
+        self.conflicts = [
+            name
+            for (sent, _), changes in zip(self.members, members)
+            for name in find_overlap(changes, user)[0]
+            if name in sent or user[name] and user[name][:2] != changes[name][:2]
+        ]
+        collisions = [
+            name
+            for one, other in itertools.combinations(members, 2)
+            for name in find_overlap(one, other)[0]
+            if not one[name] or not other[name] or one[name][:2] != other[name][:2]
+        ]
+        reasons = [
+            "the user and the task changed the same file" for changes in members if find_overlap(changes, user)[1]
+        ]
+        reasons += [
+            "two members changed the same file" for pair in itertools.combinations(members, 2) if find_overlap(*pair)[1]
+        ]
         # Such a file may be an output that has come out as before, so neither version is known to be the right one.
-        reasons += ["a member has written to a file that someone else has changed"
-                    for written in self.written for changes in [user, *members] if find_overlap(written, changes)[1]]
+        reasons += [
+            "a member has written to a file that someone else has changed"
+            for written in self.written
+            for changes in [user, *members]
+            if find_overlap(written, changes)[1]
+        ]
         if self.how == "get":
-            trees = [{name: entry for name, entry in left.items() if is_covered(name, self.patterns)} for _, left in self.members]
+            trees = [
+                {name: entry for name, entry in left.items() if is_covered(name, self.patterns)}
+                for _, left in self.members
+            ]
             reasons += [self.find_bad_link(tree, tree) for tree in trees]
         else:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
-            reasons += ["all that a pattern matches is excluded" for _, left in self.members for one in set(self.patterns) - {"."}
-                        if {self.is_requested(name) for name, entry in left.items()
-                            if is_covered(name, [one]) and entry.type != "directory"} == {False}]
+            reasons += [
+                "all that a pattern matches is excluded"
+                for _, left in self.members
+                for one in set(self.patterns) - {"."}
+                if {
+                    self.is_requested(name)
+                    for name, entry in left.items()
+                    if is_covered(name, [one]) and entry.type != "directory"
+                }
+                == {False}
+            ]
             # zkq has no checksum of a file that was not sent, so it cannot tell a new time from new contents.
-            reasons += ["the user has touched a file that was not sent" for (sent, _), changes in zip(self.members, members)
-                        for name in changes if name not in sent and self.before.get(name) != self.edited.get(name)
-                        and getattr(self.edited.get(name), "type", None) == "file"]
-            reasons += ["a member has made a directory read-only in which another one writes"
-                        for one, other in itertools.permutations(members, 2) for name in other
-                        if (parent := one.get(os.path.dirname(name))) and parent.type == "directory" and not parent.mode & 0o200]
+            reasons += [
+                "the user has touched a file that was not sent"
+                for (sent, _), changes in zip(self.members, members)
+                for name in changes
+                if name not in sent
+                and self.before.get(name) != self.edited.get(name)
+                and getattr(self.edited.get(name), "type", None) == "file"
+            ]
+            reasons += [
+                "a member has made a directory read-only in which another one writes"
+                for one, other in itertools.permutations(members, 2)
+                for name in other
+                if (parent := one.get(os.path.dirname(name))) and parent.type == "directory" and not parent.mode & 0o200
+            ]
         reason = next(filter(None, reasons), None)
         if done.returncode == 0 and (self.conflicts or collisions):
             raise Wrong("a conflict was not reported", self.conflicts + collisions)
@@ -484,7 +626,11 @@ def run_case(trial, case):
     for number in range(len(case["steps"])):
         step = Step(trial, case, number)
         if number == 0:
-            files = [("write", name, name) for name in reversed(NAMES) if not any(is_below(name, one) for one in case["omitted"])]
+            files = [
+                ("write", name, name)
+                for name in reversed(NAMES)
+                if not any(is_below(name, one) for one in case["omitted"])
+            ]
             step.shell(to_shell(files + case["tree"]), step.local)
         step.prepare()
         for feature in [step.form, step.how] + ["local edits"] * bool(step.edits) + ["second run"] * number:
@@ -568,15 +714,47 @@ except OSError:
 """
 FILES, DIRECTORIES = ["p/a", "p/d/b"], [".", "p", "p/d", "p/d/empty"]
 # After these, the directory is as good as new once it has been cleaned.
-HARMLESS = ["pass"] + [action % path for path in DIRECTORIES[:3] for action in (
-    "write('%s/new', 'w')", "os.makedirs('%s/x/y', 0)", "os.chmod('%s', 0o500)", "os.utime('%s', (1, 1))")]
-HARMFUL = [action % path for path in FILES for action in (
-    "write('%s', 'a')", "disguise('%s')", "write_mapped('%s')", "os.chmod('%s', 0o600)", "os.utime('%s', (1, 1))", "os.unlink('%s')",
-    "os.rename('%s', 'p/moved')", "os.system('f=%s; cp -p $f new; echo >new; mv new $f')", "os.link('%s', 'p/second')",
-    "os.setxattr('%s', 'user.note', b'x')", "set_acl('%s', 'access')", "set_flag('%s')")] + [
-    action % path for path in DIRECTORIES[::2] for action in (
-        "os.setxattr('%s', 'user.note', b'x')", "set_acl('%s', 'access')", "set_acl('%s', 'default')", "set_flag('%s')")] + [
-    "os.rmdir('p/d/empty')", "os.system('rmdir p/d/empty; ln -s .. p/d/empty')", "os.system('ln -sfn d p/link')"]
+HARMLESS = ["pass"] + [
+    action % path
+    for path in DIRECTORIES[:3]
+    for action in (
+        "write('%s/new', 'w')",
+        "os.makedirs('%s/x/y', 0)",
+        "os.chmod('%s', 0o500)",
+        "os.utime('%s', (1, 1))",
+    )
+]
+HARMFUL = (
+    [
+        action % path
+        for path in FILES
+        for action in (
+            "write('%s', 'a')",
+            "disguise('%s')",
+            "write_mapped('%s')",
+            "os.chmod('%s', 0o600)",
+            "os.utime('%s', (1, 1))",
+            "os.unlink('%s')",
+            "os.rename('%s', 'p/moved')",
+            "os.system('f=%s; cp -p $f new; echo >new; mv new $f')",
+            "os.link('%s', 'p/second')",
+            "os.setxattr('%s', 'user.note', b'x')",
+            "set_acl('%s', 'access')",
+            "set_flag('%s')",
+        )
+    ]
+    + [
+        action % path
+        for path in DIRECTORIES[::2]
+        for action in (
+            "os.setxattr('%s', 'user.note', b'x')",
+            "set_acl('%s', 'access')",
+            "set_acl('%s', 'default')",
+            "set_flag('%s')",
+        )
+    ]
+    + ["os.rmdir('p/d/empty')", "os.system('rmdir p/d/empty; ln -s .. p/d/empty')", "os.system('ln -sfn d p/link')"]
+)
 # After these, the directory must not be passed on, although it looks the same.
 DOUBTFUL = ["sys.exit(1)", "leave_process()"]
 
@@ -590,10 +768,22 @@ def check_members(trial, case):
     (top / "p/d/empty").mkdir()
     (top / "p/link").symlink_to("a")
     (top / "p/large").write_bytes(random.Random(1).randbytes(70000 if case["in_store"] else 1))
-    options = ["--send=p", "--send=in/{1}"][:1 + case["own_files"]] + ["--return=p/anchor"] * case["returns"]
+    options = ["--send=p", "--send=in/{1}"][: 1 + case["own_files"]] + ["--return=p/anchor"] * case["returns"]
     program = [sys.executable, "-IS", trial.cluster.folder + "/member.py"]
-    done = trial.zkq("submit", "-Q", case["queue"], "--each=-", "--colsep=\t", "--max-running=1", *options, "--", *program, "{1}", "{2}",
-                     text="".join("%d\t%s\n" % pair for pair in enumerate(actions)))
+    done = trial.zkq(
+        "submit",
+        "-Q",
+        case["queue"],
+        "--each=-",
+        "--colsep=\t",
+        "--max-running=1",
+        *options,
+        "--",
+        *program,
+        "{1}",
+        "{2}",
+        text="".join("%d\t%s\n" % pair for pair in enumerate(actions)),
+    )
     trial.zkq("wait", done.stdout.strip())
     lines = trial.zkq("logs", done.stdout.strip()).stdout
     seen = {int(words[0]): words[1:] for words in re.findall(r"(\d+) (\d+) (\d+) (\d+)$", lines, re.M)}
@@ -660,14 +850,27 @@ class PassedOn(unittest.TestCase):
         for name in "ab":
             (trial.directory / name).write_text(name)
         stage = "  %s%d: {array: 1-2, send: [%s], shell: 'echo has $(ls)'}\n"
-        (trial.directory / "p.yaml").write_text("stages:\n" + "".join(
-            stage % (name, number, name) for number, name in enumerate("abab")))
+        (trial.directory / "p.yaml").write_text(
+            "stages:\n" + "".join(stage % (name, number, name) for number, name in enumerate("abab"))
+        )
         done = trial.zkq("run", "--keep-order", "--file=p.yaml")
         self.assertEqual(re.findall(r"has (.*)$", done.stdout, re.M), list("aabbaabb"), done.stderr)
 
     def test_random(self):
         action = st.sampled_from(HARMLESS) | st.sampled_from(HARMFUL + DOUBTFUL)
         members = st.lists(st.lists(action, min_size=1, max_size=3).map("; ".join), min_size=3, max_size=8)
-        randomized.check(self.cluster, st.fixed_dictionaries({
-            "actions": members, "queue": st.sampled_from(["default", "memory"]), "in_store": st.booleans(),
-            "own_files": st.booleans(), "returns": st.booleans()}), check_members, cases=5, all_cases=100)
+        randomized.check(
+            self.cluster,
+            st.fixed_dictionaries(
+                {
+                    "actions": members,
+                    "queue": st.sampled_from(["default", "memory"]),
+                    "in_store": st.booleans(),
+                    "own_files": st.booleans(),
+                    "returns": st.booleans(),
+                }
+            ),
+            check_members,
+            cases=5,
+            all_cases=100,
+        )

@@ -77,7 +77,7 @@ class ThroughProxy(Case):
     def setUp(self):
         self.serve()
         self.gate, self.downloads = Gate(), []
-        self.refusal, self.refused = None, set()    # the first response to each distinct request, and those requests
+        self.refusal, self.refused = None, set()  # the first response to each distinct request, and those requests
         answer = self.answer
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -110,11 +110,17 @@ class ThroughProxy(Case):
 
     def test_eight_requests_at_once(self):
         os.mkdir(directory := self.cluster.folder + "/run")
-        self.gate = Gate(REQUESTS_MAX - 2)      # two requests wait for the job and its members
+        self.gate = Gate(REQUESTS_MAX - 2)  # two requests wait for the job and its members
         # The first member ends last, so that the others are ready when the downloads begin.
         script = SCRIPT + "; echo >>$LEDGER; until [ {} != 1 -o $(wc -l <$LEDGER) = %d ]; do sleep 0.05; done" % MEMBERS
-        arguments = ("--env=LEDGER=" + stories.Ledger(self.cluster.folder).path, "--keep-order",
-                     "--array=1-%d" % MEMBERS, "--return=out{}", "--shell", script)
+        arguments = (
+            "--env=LEDGER=" + stories.Ledger(self.cluster.folder).path,
+            "--keep-order",
+            "--array=1-%d" % MEMBERS,
+            "--return=out{}",
+            "--shell",
+            script,
+        )
         self.assertTrue(self.expect(self.zkq("run", *arguments, cwd=directory), 0) == OUTPUT)
         self.assertTrue(self.read_files("run") == FILES)
         self.assertIn(self.gate.most, range(REQUESTS_MAX - 2, REQUESTS_MAX + 1))
@@ -133,7 +139,7 @@ class ThroughProxy(Case):
             self.check_downloads(job, "got%d" % len(self.downloads), FILES)
 
     def test_a_slow_reader_stops_the_downloads(self):
-        lines = 30000       # more than a pipe holds
+        lines = 30000  # more than a pipe holds
         job = self.submit("seq {} %d; touch out{}" % lines)
         process = self.zkq.start("logs", "--no-header", job)
         self.addCleanup(process.kill)
@@ -170,8 +176,10 @@ class Servers(Case):
         from_store, direct = self.submit(members=len(files)), "--zk=" + self.cluster.ensemble.connect_string
         for number, (job, *options) in enumerate([(from_worker, direct), (from_store, direct), (from_store,)]):
             with concurrent.futures.ThreadPoolExecutor(10) as pool:
-                clients = [pool.submit(self.check_downloads, job, "%d-%d" % (number, client), files, *options)
-                           for client in range(10)]
+                clients = [
+                    pool.submit(self.check_downloads, job, "%d-%d" % (number, client), files, *options)
+                    for client in range(10)
+                ]
             for client in clients:
                 client.result()
 
@@ -214,8 +222,11 @@ class Servers(Case):
 
         self.enterContext(unittest.mock.patch.object(test_bucket.Handler, "answer", answer_at_gate))
         # The second receiver finds everything in the worker's cache.
-        for download, expected, most in ((lambda: self.read_archive(job), FILES, REQUESTS_MAX),
-                                         (receive, OUTPUT, REQUESTS_MAX), (receive, OUTPUT, 0)):
+        for download, expected, most in (
+            (lambda: self.read_archive(job), FILES, REQUESTS_MAX),
+            (receive, OUTPUT, REQUESTS_MAX),
+            (receive, OUTPUT, 0),
+        ):
             gates.update(manifests=Gate(most), contents=Gate(most))
             self.assertTrue(download() == expected)
             self.assertEqual([gate.most for gate in gates.values()], [most, most])

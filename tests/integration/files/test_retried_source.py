@@ -17,8 +17,13 @@ def retries():
     # The last member fails until the last retry, so that there is always something to retry.
     failing = st.lists(st.sampled_from(MEMBERS[:-1]), unique=True).map(lambda members: members + MEMBERS[-1:])
     retry = st.fixed_dictionaries({"corrections": st.integers(0, 2), "failing": failing, "follows": st.booleans()})
-    return st.fixed_dictionaries({"option": st.sampled_from(["--receive", "--receive-each"]), "failing": failing,
-                                  "retries": st.lists(retry, min_size=1, max_size=3)})
+    return st.fixed_dictionaries(
+        {
+            "option": st.sampled_from(["--receive", "--receive-each"]),
+            "failing": failing,
+            "retries": st.lists(retry, min_size=1, max_size=3),
+        }
+    )
 
 
 def set_faults(directory, failing):
@@ -42,8 +47,18 @@ def run_retries(trial, case):
     (local / "source.yaml").write_text(SOURCE)
     source = zkq("source", "submit", "--wait", "source.yaml").stdout.strip()
     set_faults(faults, case["failing"])
-    zkq("receiver", "submit", "--wait", "--array=1-3", case["option"], source, "--return=out{}", "-eFAULTS=%s" % faults,
-        "--shell", RECEIVER)
+    zkq(
+        "receiver",
+        "submit",
+        "--wait",
+        "--array=1-3",
+        case["option"],
+        source,
+        "--return=out{}",
+        "-eFAULTS=%s" % faults,
+        "--shell",
+        RECEIVER,
+    )
 
     for retry in [*case["retries"][:-1], dict(case["retries"][-1], failing=[], follows=True)]:
         for _ in range(retry["corrections"]):

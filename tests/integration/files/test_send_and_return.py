@@ -43,7 +43,9 @@ class Files(unittest.TestCase):
         self.client = Client(self.cluster, self.id())
 
     def wait_until_scratch_is_removed(self):
-        self.cluster.wait(lambda: not glob.glob(self.worker.state_dir + "/scratch/*/"), 30, "no scratch directory is left")
+        self.cluster.wait(
+            lambda: not glob.glob(self.worker.state_dir + "/scratch/*/"), 30, "no scratch directory is left"
+        )
 
     @stories.sanitized
     def test_scripts(self):
@@ -52,7 +54,9 @@ class Files(unittest.TestCase):
         done = client.zkq("run", "-e", "A=line", "bin/job.sh", "x")
         self.assertEqual(done.stdout, "./bin/job.sh x line two words\n")
         self.assertIn("line 4 is ignored", done.stderr)
-        self.assertEqual(client.zkq("run", "-C", "/", "--script", "-", "a", text="#!/bin/sh\necho $1; pwd").stdout, "a\n/\n")
+        self.assertEqual(
+            client.zkq("run", "-C", "/", "--script", "-", "a", text="#!/bin/sh\necho $1; pwd").stdout, "a\n/\n"
+        )
         # The limit applies after compression.
         client.write("long.sh", "#!/bin/sh\n" + "# padding\n" * 50000 + "echo end")
         self.assertEqual(client.zkq("run", "long.sh").stdout, "end\n")
@@ -68,7 +72,13 @@ class Files(unittest.TestCase):
     def test_scripts_are_copied_at_submission(self):
         client = self.client
         line = '{"argv":["./job.sh"]}\n'
-        forms = [["--here", "./job.sh"], ["-C", "/", "./job.sh"], [client.path("job.sh")], ["--stream=-"], ["--here", "--file=-"]]
+        forms = [
+            ["--here", "./job.sh"],
+            ["-C", "/", "./job.sh"],
+            [client.path("job.sh")],
+            ["--stream=-"],
+            ["--here", "--file=-"],
+        ]
         tasks = []
         for number, form in enumerate(forms):
             client.write("job.sh", "#!/bin/sh\necho version %d\n" % number)
@@ -77,15 +87,22 @@ class Files(unittest.TestCase):
         client.zkq("release", *tasks)
         client.zkq("wait", *tasks)
         tasks[-1] += "[1]"
-        self.assertEqual([client.zkq("logs", task).stdout for task in tasks], ["version %d\n" % n for n in range(len(forms))])
+        self.assertEqual(
+            [client.zkq("logs", task).stdout for task in tasks], ["version %d\n" % n for n in range(len(forms))]
+        )
 
     def test_script_returns_no_hidden_files(self):
         client = self.client
-        client.write("job.sh", "#!/bin/sh\n#ZKQ --return .\nmkdir -p out/.git; touch .rc .asked out/.git/hook out/a; exit $1\n")
+        client.write(
+            "job.sh", "#!/bin/sh\n#ZKQ --return .\nmkdir -p out/.git; touch .rc .asked out/.git/hook out/a; exit $1\n"
+        )
 
         def take():
-            found = sorted(os.path.relpath(os.path.join(top, name), client.directory)
-                           for top, directories, names in os.walk(client.directory) for name in directories + names)
+            found = sorted(
+                os.path.relpath(os.path.join(top, name), client.directory)
+                for top, directories, names in os.walk(client.directory)
+                for name in directories + names
+            )
             subprocess.run(["rm", "-rf", "out", ".asked"], cwd=client.directory, check=True)
             return found
 
@@ -104,18 +121,24 @@ class Files(unittest.TestCase):
         task = client.submit("--return=*.txt", "touch", "a.txt", "planted.txt")
         result = self.cluster.result(task)
         self.assertEqual(result["return_spec"], {"return": ["*.txt"]})
-        self.cluster.client.set(self.cluster.result_path(task), json.dumps({**result, "return_spec": {"return": ["a.txt"]}}).encode())
+        self.cluster.client.set(
+            self.cluster.result_path(task), json.dumps({**result, "return_spec": {"return": ["a.txt"]}}).encode()
+        )
         self.assertIn("planted.txt, which was not requested", client.zkq("get", task, code=74).stderr)
         self.assertEqual(os.listdir(client.directory), [])
 
     def test_local_scripts_that_are_not_sent(self):
         client = self.client
         client.write("alert.sh", "#!/bin/sh\n")
-        for arguments in (["submit", "--dry-run", "--here", "--on-fail=./alert.sh now", "true"],
-                          ["queue", "create", "--on-end=./alert.sh", "alerting"]):
+        for arguments in (
+            ["submit", "--dry-run", "--here", "--on-fail=./alert.sh now", "true"],
+            ["queue", "create", "--on-end=./alert.sh", "alerting"],
+        ):
             self.assertIn("the hook will not find your local file ./alert.sh,", client.zkq(*arguments).stderr)
         self.assertIn("send it with --send", client.zkq("submit", "--dry-run", "--shell=./alert.sh|wc").stderr)
-        self.assertEqual(client.zkq("submit", "--dry-run", "--send=alert.sh", "--shell=./alert.sh", "--on-fail=/bin/true").stderr, "")
+        self.assertEqual(
+            client.zkq("submit", "--dry-run", "--send=alert.sh", "--shell=./alert.sh", "--on-fail=/bin/true").stderr, ""
+        )
 
     def test_invalid_scripts_and_options(self):
         client = self.client
@@ -124,13 +147,17 @@ class Files(unittest.TestCase):
         client.write("same", "b")
         os.mkfifo(client.path("fifo"))
         for script, code, message in (
-                ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
-                ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
-                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --array=1\n#ZKQ --array=2\n", 65, "may be given only once"),
-                ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: option '--zk=other' cannot"),
-                ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
-                ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
-                ("#!/bin/sh\n#ZKQ --script x\n", 64, "cannot be used in a script")):
+            ("echo x\n", 65, "must name an interpreter"),
+            ("", 65, "must name an interpreter"),
+            ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
+            ("#!/bin/sh\r\n", 65, "carriage return"),
+            ("#!/bin/sh\n#ZKQ --array=1\n#ZKQ --array=2\n", 65, "may be given only once"),
+            ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: option '--zk=other' cannot"),
+            ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
+            ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"),
+            ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
+            ("#!/bin/sh\n#ZKQ --script x\n", 64, "cannot be used in a script"),
+        ):
             client.write("job", script)
             self.assertIn(message, client.zkq("submit", "./job", code=code).stderr)
         client.write("job", "#!/bin/sh\n#ZKQ -j 2\n")
@@ -138,13 +165,19 @@ class Files(unittest.TestCase):
         self.assertRegex(client.zkq("show", "--json", job).stdout, r'"max_running": ?4')
         client.zkq("wait", job)
         for options, code, message in (
-                (["--send", "random"], 65, "enable --now zkq-store"), (["--send", "missing"], 66, "No such file"),
-                (["--send", "fifo"], 66, "it is a socket, a pipe or a device"),
-                (["--send", "../outside/same", "--send", "same"], 66, "would have the name same"),
-                (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
-                (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
-                (["--return", "o.{png,csv}"], 64, "braces"), (["--array=1", "--return", "{}/{1..3}"], 64, "braces"),
-                (["--stdout", "{job}"], 64, "{id}"), (["--stdout", "-"], 64, "other than -")):
+            (["--send", "random"], 65, "enable --now zkq-store"),
+            (["--send", "missing"], 66, "No such file"),
+            (["--send", "fifo"], 66, "it is a socket, a pipe or a device"),
+            (["--send", "../outside/same", "--send", "same"], 66, "would have the name same"),
+            (["--script", "missing"], 66, "No such file"),
+            (["--return", "../x"], 64, "below the task's working"),
+            (["--return", "/x"], 64, "below the task's working"),
+            (["--return", "**/x"], 64, "not supported"),
+            (["--return", "o.{png,csv}"], 64, "braces"),
+            (["--array=1", "--return", "{}/{1..3}"], 64, "braces"),
+            (["--stdout", "{job}"], 64, "{id}"),
+            (["--stdout", "-"], 64, "other than -"),
+        ):
             self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
 
     @stories.sanitized
@@ -167,8 +200,11 @@ class Files(unittest.TestCase):
         for name in names:
             client.write(name, "old\n" * 30000)
         # The task stands in for the user, too: $1 is the user's directory.
-        client.write("job.sh", '#!/bin/sh\necho mine >"$1/edited"; rm "$1/deleted"; echo "# mine" >>"$1/job.sh"\n'
-                               "sed -i '$s/old/new/' changed; echo new >>longer; truncate -s 4 shorter\n")
+        client.write(
+            "job.sh",
+            '#!/bin/sh\necho mine >"$1/edited"; rm "$1/deleted"; echo "# mine" >>"$1/job.sh"\n'
+            "sed -i '$s/old/new/' changed; echo new >>longer; truncate -s 4 shorter\n",
+        )
         done = client.zkq("run", "--send", ".", "--return", "*", "./job.sh", client.directory)
         names.remove("deleted")
         self.assertEqual([client.read(name)[-5:] for name in names], ["mine\n", "\nnew\n", "\nnew\n", "old\n"])
@@ -179,7 +215,9 @@ class Files(unittest.TestCase):
     @stories.short
     def test_get(self):
         client = self.client
-        task = client.submit("--hold", "--return", "*.txt", "--shell", 'echo a >a.txt; echo b >b.txt; printf "\\377" >$ZKQ_RESULT_FILE')
+        task = client.submit(
+            "--hold", "--return", "*.txt", "--shell", 'echo a >a.txt; echo b >b.txt; printf "\\377" >$ZKQ_RESULT_FILE'
+        )
         client.zkq("get", task, code=75)
         client.zkq("release", task)
         self.assertEqual(self.cluster.result(task)["result_base64"], "/w==")
@@ -194,16 +232,25 @@ class Files(unittest.TestCase):
         self.assertEqual(client.read("b.txt"), "b\n")
         # The files arrive whole or not at all.
         with open("%s/logs/%s/1.files" % (self.worker.state_dir, task), "r+b") as stored:
-            for damage in (lambda: os.pwrite(stored.fileno(), b"X", 74), lambda: stored.truncate(200), lambda: os.unlink(stored.name)):
+            for damage in (
+                lambda: os.pwrite(stored.fileno(), b"X", 74),
+                lambda: stored.truncate(200),
+                lambda: os.unlink(stored.name),
+            ):
                 damage()
                 self.assertIn("worker w1", client.zkq("get", "--directory", "new", task, code=1).stderr)
                 self.assertEqual(os.listdir(client.path("new")), [])
 
     def test_missing_return_files_fail_the_task(self):
         client = self.client
-        for command, message in (("touch a", "no file matches 'b'"), ("touch a; mkfifo b", "no file matches 'b'"),
-                                 ("touch a b; head -c 4097 /dev/zero >$ZKQ_RESULT_FILE", "more than 4096 bytes")):
-            self.assertIn(message, client.zkq("run", "--return", "a", "--return", "b", "--shell", command, code=125).stderr)
+        for command, message in (
+            ("touch a", "no file matches 'b'"),
+            ("touch a; mkfifo b", "no file matches 'b'"),
+            ("touch a b; head -c 4097 /dev/zero >$ZKQ_RESULT_FILE", "more than 4096 bytes"),
+        ):
+            self.assertIn(
+                message, client.zkq("run", "--return", "a", "--return", "b", "--shell", command, code=125).stderr
+            )
             result = self.cluster.result(client.zkq("show", "--short", "last").stdout.split()[0].rstrip(":"))
             self.assertEqual((result["state"], result["reason_code"]), ("failed", "ReturnFailed"))
         # A task that fails keeps its exit code, and returns what it has.
@@ -220,9 +267,17 @@ class Files(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(client.path("out"))), ["a", "c"])
 
     def test_missing_files_are_reported_after_any_end(self):
-        for options, end in ((["--retries=1", "--retry-delay=1ms"], "true"), ([], "kill -9 $$"), (["--time-limit=3s"], "sleep 600")):
-            task = self.client.submit(*options, "--return=*", "--shell", "touch a; head -c 5000 /dev/zero >$ZKQ_RESULT_FILE; " + end)
-            self.cluster.wait(lambda: "files_bytes" in self.client.zkq("show", "--json", task).stdout, 60, "it has ended")
+        for options, end in (
+            (["--retries=1", "--retry-delay=1ms"], "true"),
+            ([], "kill -9 $$"),
+            (["--time-limit=3s"], "sleep 600"),
+        ):
+            task = self.client.submit(
+                *options, "--return=*", "--shell", "touch a; head -c 5000 /dev/zero >$ZKQ_RESULT_FILE; " + end
+            )
+            self.cluster.wait(
+                lambda: "files_bytes" in self.client.zkq("show", "--json", task).stdout, 60, "it has ended"
+            )
             self.assertIn("not all of its files were stored", self.client.zkq("get", task, code=1).stderr)
 
     def test_local_obstacles(self):
@@ -235,7 +290,9 @@ class Files(unittest.TestCase):
         self.assertEqual(client.zkq("get", "--directory=again", "last", code=74).stdout, "o/a\no/z\n")
         # A link is followed only for the files of a pattern on the command line that names it.
         os.symlink("elsewhere", client.path("link"))
-        client.write("job.sh", "#!/bin/sh\n#ZKQ --return */script\nmkdir link; touch link/named link/script link/wild y\n")
+        client.write(
+            "job.sh", "#!/bin/sh\n#ZKQ --return */script\nmkdir link; touch link/named link/script link/wild y\n"
+        )
         client.zkq("run", "--return=link/named", "--return=l*/wild", "--return=y", "./job.sh", code=125)
         self.assertEqual(os.listdir(client.path("elsewhere")), [])
         client.zkq("run", "--return=link/named", "--shell", "mkdir link; touch link/named")
@@ -247,8 +304,15 @@ class Files(unittest.TestCase):
         client = self.client
         client.write("report", "good")
         for options, log in (([], "task.log"), (["--array=1"], "member.log")):
-            done = client.zkq("run", *options, "--return=report", "--return=" + log, "--shell",
-                              ": >report; echo why >%s; exit 3" % log, code=3)
+            done = client.zkq(
+                "run",
+                *options,
+                "--return=report",
+                "--return=" + log,
+                "--shell",
+                ": >report; echo why >%s; exit 3" % log,
+                code=3
+            )
             task = json.loads(client.zkq("show", "--json", "last[1]" if options else "last").stdout)["items"][0]["id"]
             self.assertIn("its files were not written; 'zkq get --directory=DIR %s'" % task, done.stderr)
             self.assertFalse(os.path.exists(client.path(log)))
@@ -265,7 +329,7 @@ class Files(unittest.TestCase):
         client.write("data", random.Random(1).randbytes(54000).hex())
         job = ("--send=data", "./job.sh")
         failed, exhausted = client.submit(*job), client.submit("-r", "1", "--retry-delay=1ms", *job)
-        cancelled = [client.submit("--hold", *job) for _ in range(15)]     # more than fit into one request
+        cancelled = [client.submit("--hold", *job) for _ in range(15)]  # more than fit into one request
         client.zkq("cancel", *cancelled)
         client.zkq("wait", failed, exhausted, code=1)
         client.write("fixed", "")
@@ -278,35 +342,53 @@ class Files(unittest.TestCase):
     def test_hostile_archives(self):
         outside, regular = self.client.path("outside"), tarfile.REGTYPE
         hostile = [
-            archive(("../" * 12 + outside, regular, b"x")), archive((outside, regular, b"x")),
+            archive(("../" * 12 + outside, regular, b"x")),
+            archive((outside, regular, b"x")),
             archive(("l", tarfile.SYMTYPE, self.client.directory), ("l/outside", regular, b"x")),
             archive(("l", tarfile.SYMTYPE, "."), ("l/m", tarfile.SYMTYPE, "..")),
-            archive(("l", tarfile.LNKTYPE, "/etc/passwd")), archive(("null", tarfile.CHRTYPE, "")),
-            archive(("a", regular, b""), ("a/b", regular, b"")), archive(("x" * 300, regular, b"")),
+            archive(("l", tarfile.LNKTYPE, "/etc/passwd")),
+            archive(("null", tarfile.CHRTYPE, "")),
+            archive(("a", regular, b""), ("a/b", regular, b"")),
+            archive(("x" * 300, regular, b"")),
             archive(*[("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)]),
-            archive(("a", regular, os.urandom(9000)))[:4000], base64.b64encode(b"not an archive").decode()]
+            archive(("a", regular, os.urandom(9000)))[:4000],
+            base64.b64encode(b"not an archive").decode(),
+        ]
         tasks = [{"argv": ["touch", outside], "files_base64": files} for files in hostile]
         for task in self.cluster.submit_many(tasks):
             result = self.cluster.result(task)
             self.assertEqual((result["state"], result["reason_code"]), ("failed", "Invalid"), result)
         self.assertFalse(os.path.exists(outside))
-        task, = self.cluster.submit_many([{"argv": ["stat", "-c%a", "é"], "files_base64": archive(("./é", regular, b""))}])
+        (task,) = self.cluster.submit_many(
+            [{"argv": ["stat", "-c%a", "é"], "files_base64": archive(("./é", regular, b""))}]
+        )
         self.assertEqual(self.cluster.result(task)["tail"], "755\n")
 
     def test_hostile_scratch_directory_is_removed(self):
         self.client.write("keep/file", "")
-        self.client.zkq("run", "--return", "done", "--shell",
-                        "touch done; ln -s %s link; mkdir -p closed/in; chmod 0 closed/in closed; mkdir -p %s"
-                        % (self.client.path("keep"), "d/" * 3000))
+        self.client.zkq(
+            "run",
+            "--return",
+            "done",
+            "--shell",
+            "touch done; ln -s %s link; mkdir -p closed/in; chmod 0 closed/in closed; mkdir -p %s"
+            % (self.client.path("keep"), "d/" * 3000),
+        )
         self.wait_until_scratch_is_removed()
         self.assertTrue(os.path.exists(self.client.path("keep/file")))
 
     def test_shared_file_system(self):
         client = self.client
-        client.write("job.sh", '#!/bin/sh\n#ZKQ --name ../x\necho $MINE ${SSH_AUTH_SOCK-none}; pwd >&2; echo end\n')
+        client.write("job.sh", "#!/bin/sh\n#ZKQ --name ../x\necho $MINE ${SSH_AUTH_SOCK-none}; pwd >&2; echo end\n")
         os.chmod(client.path("job.sh"), 0o755)
-        done = client.zkq("run", "--here", "--stdout={name}-{attempt}.log", "--stderr=%x-1.log", "./job.sh",
-                          env={"MINE": "mine", "SSH_AUTH_SOCK": "/agent"})
+        done = client.zkq(
+            "run",
+            "--here",
+            "--stdout={name}-{attempt}.log",
+            "--stderr=%x-1.log",
+            "./job.sh",
+            env={"MINE": "mine", "SSH_AUTH_SOCK": "/agent"},
+        )
         self.assertEqual((done.stdout, client.read("_._x-1.log")), ("", "mine none\n%s\nend\n" % client.directory))
         task = client.submit("--stdout", "{id}.out", "--shell", "echo out; echo err >&2")
         self.assertEqual((self.cluster.result(task)["tail"], client.read(task + ".out")), ("err\n", "out\n"))
@@ -330,22 +412,40 @@ class Files(unittest.TestCase):
             texts = [client.read(name + ".log" + suffix) for suffix in (".~1~", ".~2~", ".~3~", "")]
             self.assertEqual([text.rpartition("/")[2] for text in texts], ["1\nend\n", "2\nend\n"] * 2)
             self.assertEqual(len(set(texts)), 4)
-        service = client.submit("--restart=always", "--stdout=service.log", "--shell", "echo $ZKQ_ATTEMPT; [ $ZKQ_ATTEMPT = 2 ] && sleep 600")
+        service = client.submit(
+            "--restart=always",
+            "--stdout=service.log",
+            "--shell",
+            "echo $ZKQ_ATTEMPT; [ $ZKQ_ATTEMPT = 2 ] && sleep 600",
+        )
         self.addCleanup(client.zkq, "cancel", service)
-        self.cluster.wait(lambda: os.path.exists(client.path("service.log")) and client.read("service.log") == "1\n2\n",
-                          60, "the second attempt has appended")
+        self.cluster.wait(
+            lambda: os.path.exists(client.path("service.log")) and client.read("service.log") == "1\n2\n",
+            60,
+            "the second attempt has appended",
+        )
         self.assertIn("goes to the file " + client.path("service.log"), client.zkq("logs", service, code=1).stderr)
 
     def test_members_cannot_share_an_output_file(self):
-        done = self.client.zkq("cron", "set", "nightly", "--at=@daily", "--array=1-2", "--stdout=%x.log", "true", code=64)
+        done = self.client.zkq(
+            "cron", "set", "nightly", "--at=@daily", "--array=1-2", "--stdout=%x.log", "true", code=64
+        )
         self.assertIn("members 1 and 2 would overwrite the same file", done.stderr)
 
     def test_output_file_gives_the_error_line(self):
         client = self.client
-        for options in (["--stdout=%x-%j.log", "--stderr=%x-%j.log"], ["--stdout=%x-%j.log", "--stderr=/dev/stdout"],
-                        ["--stderr=%x-%j.log"]):
-            task = client.submit("--name=etl", *options, "--on-fail=cat >%s/$ZKQ_HOOK_ID.tmp; mv %s/$ZKQ_HOOK_ID.tmp %s/event"
-                                 % ((client.directory,) * 3), "--shell", 'seq 5000; echo "ERROR: disk full" >&2; exit 1')
+        for options in (
+            ["--stdout=%x-%j.log", "--stderr=%x-%j.log"],
+            ["--stdout=%x-%j.log", "--stderr=/dev/stdout"],
+            ["--stderr=%x-%j.log"],
+        ):
+            task = client.submit(
+                "--name=etl",
+                *options,
+                "--on-fail=cat >%s/$ZKQ_HOOK_ID.tmp; mv %s/$ZKQ_HOOK_ID.tmp %s/event" % ((client.directory,) * 3),
+                "--shell",
+                'seq 5000; echo "ERROR: disk full" >&2; exit 1'
+            )
             file = client.path("etl-%s.log" % task)
             self.assertEqual(self.cluster.result(task)["error_line"], "ERROR: disk full")
             client.zkq("logs", "--only-stderr", task, code=1)
@@ -365,8 +465,13 @@ class Files(unittest.TestCase):
     def test_members_know_their_job(self):
         """The job is larger than a segment, so its id has another segment number than that of its first member."""
         client = self.client
-        lines = [{"argv": ["sh", "-c", "echo $ZKQ_JOB_ID $ZKQ_JOB_SIZE; test -e %s" % client.path("fixed")],
-                  "stdout": client.path("%A.out")}, {"noop": True, "array": "1-799"}]
+        lines = [
+            {
+                "argv": ["sh", "-c", "echo $ZKQ_JOB_ID $ZKQ_JOB_SIZE; test -e %s" % client.path("fixed")],
+                "stdout": client.path("%A.out"),
+            },
+            {"noop": True, "array": "1-799"},
+        ]
         job = client.zkq("submit", "--file=-", text="\n".join(map(json.dumps, lines))).stdout.strip()
         client.zkq("wait", job, code=1)
         first = json.loads(client.zkq("show", "--json", job + "/sh").stdout)["items"][0]
@@ -382,7 +487,9 @@ class Files(unittest.TestCase):
         with diskimage.mounted() as mount:
             with diskimage.frozen(mount):
                 stuck = self.client.submit("--stdout", mount + "/out", "echo", "late")
-                self.cluster.wait(lambda: "RUNNING" in self.client.zkq("show", stuck).stdout, 30, "the task has a process")
+                self.cluster.wait(
+                    lambda: "RUNNING" in self.client.zkq("show", stuck).stdout, 30, "the task has a process"
+                )
                 self.client.write("job.sh", "#!/bin/sh\necho fine >out")
                 self.client.zkq("run", "--return", "out", "./job.sh")
             self.assertEqual(self.cluster.result(stuck)["state"], "done")
@@ -392,8 +499,12 @@ class Confinement(unittest.TestCase):
     """The processes that handle the files of a task have no more rights than the task."""
 
     # The pattern matches billions of paths, so packing continues until it is stopped.
-    ENDLESS = ["--return", "/".join("*" * 14), "--shell", "for i in 1 2 3 4 5 6; do ln -s . %s$i; done; " % ("x" * 200) +
-               'cat /proc/self/cgroup >"$ZKQ_RESULT_FILE"']
+    ENDLESS = [
+        "--return",
+        "/".join("*" * 14),
+        "--shell",
+        "for i in 1 2 3 4 5 6; do ln -s . %s$i; done; " % ("x" * 200) + 'cat /proc/self/cgroup >"$ZKQ_RESULT_FILE"',
+    ]
 
     @classmethod
     def setUpClass(cls):
@@ -420,24 +531,37 @@ class Confinement(unittest.TestCase):
     def test_packing_is_confined(self):
         task = self.client.submit("--nice=7", *self.ENDLESS)
         process = self.cluster.wait(self.find_transfer, 60, "the files are being packed")
-        cgroup, status, stat, environment = [self.client.read(process + name) for name in ("cgroup", "status", "stat", "environ")]
+        cgroup, status, stat, environment = [
+            self.client.read(process + name) for name in ("cgroup", "status", "stat", "environ")
+        ]
         self.client.zkq("cancel", task)
         self.assertEqual(self.cluster.result(task)["state"], "cancelled")
-        self.assertEqual(*[re.sub(r"(/zkq-\w+/)\d+", r"\1N", text) for text in (cgroup, self.cluster.zkq("get", "--result", task).stdout)])
+        self.assertEqual(
+            *[
+                re.sub(r"(/zkq-\w+/)\d+", r"\1N", text)
+                for text in (cgroup, self.cluster.zkq("get", "--result", task).stdout)
+            ]
+        )
         self.assertIn("Uid:" + "\t%d" % accounts.BERT * 4, status)
         self.assertEqual(stat.split()[18], "7")
         self.assertNotIn(accounts.SECRET, environment)
 
     def test_packing_has_the_memory_limit(self):
-        self.assertRegex(self.client.zkq("run", "--mem=16M", *self.ENDLESS, code=125).stderr, "cannot return .* raise --mem")
+        self.assertRegex(
+            self.client.zkq("run", "--mem=16M", *self.ENDLESS, code=125).stderr, "cannot return .* raise --mem"
+        )
 
     def test_removal_has_the_rights_of_the_user(self):
         self.client.write("public/project/private/data", "")
         for name in ("public", "public/project"):
             os.chmod(self.client.path(name), 0o777)
-        script = "#!/bin/sh -e\nmkdir -p own/closed; mv %s .; chmod 0 own/closed own .\n" % self.client.path("public/project")
+        script = "#!/bin/sh -e\nmkdir -p own/closed; mv %s .; chmod 0 own/closed own .\n" % self.client.path(
+            "public/project"
+        )
         self.client.zkq("run", "--script=-", text=script)
-        left, = self.cluster.wait(lambda: glob.glob(self.worker.state_dir + "/scratch/unremoved-*"), 60, "the removal ends")
+        (left,) = self.cluster.wait(
+            lambda: glob.glob(self.worker.state_dir + "/scratch/unremoved-*"), 60, "the removal ends"
+        )
         self.assertEqual((os.listdir(left), os.listdir(left + "/project/private")), (["project"], ["data"]))
         # The next worker tries again, also as the task's user.
         self.client.write(left + "/removable", "")
@@ -477,16 +601,30 @@ class Workers(unittest.TestCase):
             client.write("analyse.py", ANALYSE)
             for name, words in (("w1", 3), ("w2", 5)):
                 client.write("data/in.txt", "word " * words)
-                done = client.zkq("run", "--where=worker==" + name, "--res=gpu=2", "--send", "data/in.txt", "./analyse.py",
-                                  "data/in.txt", client.path("analyse.py"))
+                done = client.zkq(
+                    "run",
+                    "--where=worker==" + name,
+                    "--res=gpu=2",
+                    "--send",
+                    "data/in.txt",
+                    "./analyse.py",
+                    "data/in.txt",
+                    client.path("analyse.py"),
+                )
                 self.assertEqual(done.stdout, "count words %s %d False\n" % (name, accounts.BERT))
                 self.assertEqual(client.read("counts.txt"), "%d words\n" % words)
                 self.assertEqual(client.zkq("get", "--result", "last").stdout, '{"count":%d}\n' % words)
             # Files are read and written with the rights of the task's user.
-            self.assertIn("Permission denied", client.zkq("run", "--return=x", "--shell=echo >x; chmod 0 x", code=125).stderr)
-            self.assertIn("the link x -> /etc/shadow would lead out",
-                          client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
-            self.assertIn("Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr)
+            self.assertIn(
+                "Permission denied", client.zkq("run", "--return=x", "--shell=echo >x; chmod 0 x", code=125).stderr
+            )
+            self.assertIn(
+                "the link x -> /etc/shadow would lead out",
+                client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr,
+            )
+            self.assertIn(
+                "Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr
+            )
 
     def test_draining_worker_delivers_files(self):
         with Cluster() as cluster:
@@ -495,7 +633,9 @@ class Workers(unittest.TestCase):
             worker = cluster.worker("w1")
             worker.expected = True
             cluster.ready(1)
-            client.zkq("run", "--return", "out", "--shell", "kill %d; head -c 5000000 /dev/zero >out" % worker.process.pid)
+            client.zkq(
+                "run", "--return", "out", "--shell", "kill %d; head -c 5000000 /dev/zero >out" % worker.process.pid
+            )
             self.assertEqual(os.path.getsize(client.path("out")), 5000000)
             self.assertEqual(worker.process.wait(60), 0)
             self.assertIn("has stopped", client.zkq("get", "last", code=69).stderr)
@@ -508,7 +648,9 @@ class Workers(unittest.TestCase):
             worker.expected = True
             cluster.ready(1)
             # Empty files have no blocks. Discarding one for each entry can take longer than the worker waits.
-            client.zkq("submit", "--script=-", text="#!/bin/sh\nkill %d; seq 30000 | xargs touch\n" % worker.process.pid)
+            client.zkq(
+                "submit", "--script=-", text="#!/bin/sh\nkill %d; seq 30000 | xargs touch\n" % worker.process.pid
+            )
             self.assertEqual(worker.process.wait(240), 0)
             self.assertEqual(glob.glob(worker.state_dir + "/scratch/*/"), [])
 
@@ -520,7 +662,7 @@ class Workers(unittest.TestCase):
             cluster.ready(1)
             client.write("job.sh", "#!/bin/sh\necho $ZKQ_ATTEMPT >>out; [ $ZKQ_ATTEMPT != 1 ] || exec sleep 1000")
             task = client.submit("--return", "out", "./job.sh")
-            old, = cluster.wait(lambda: glob.glob(worker.state_dir + "/scratch/*/out"), 30, "the first attempt runs")
+            (old,) = cluster.wait(lambda: glob.glob(worker.state_dir + "/scratch/*/out"), 30, "the first attempt runs")
             worker.crash()
             cluster.worker("w1")
             client.zkq("wait", task)

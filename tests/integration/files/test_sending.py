@@ -44,8 +44,10 @@ class Cases:
     @stories.sanitized
     def test_tree_arrives_as_it_is(self):
         self.create("data", "sub/\udcff\n")
-        self.shell("echo '#![no_std]' >lib.rs; mkdir -m 700 empty; ln -s /etc outside; ln -s ../../gone sub/broken; "
-                   "touch -d '1960-01-01 0:0:0.5' data; touch -d @0 lib.rs; chmod 555 sub")
+        self.shell(
+            "echo '#![no_std]' >lib.rs; mkdir -m 700 empty; ln -s /etc outside; ln -s ../../gone sub/broken; "
+            "touch -d '1960-01-01 0:0:0.5' data; touch -d @0 lib.rs; chmod 555 sub"
+        )
         local = self.shell(LIST)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind("/proc/self/fd/%d/socket" % os.open(self.client.directory, os.O_PATH))
@@ -60,7 +62,9 @@ class Cases:
         self.client.directory += "/project"
         done = self.client.zkq("run", "--send=.", "--send=named", "--shell", NAMES)
         self.assertEqual(done.stdout, "./in/a ./kept ./named/b\n")
-        self.assertEqual(self.client.zkq("run", "--send", self.client.path("in/a"), "--shell", NAMES).stdout, "./in/a\n")
+        self.assertEqual(
+            self.client.zkq("run", "--send", self.client.path("in/a"), "--shell", NAMES).stdout, "./in/a\n"
+        )
         for item in "kept/b", "kept", "../other/b", self.client.path("in/a"), "missing":
             self.assertIn(item, self.client.zkq("run", "--each=-", "--send={}", "true", text=item, code=125).stderr)
         self.client.zkq("run", "--trust-file", "--each=-", "--send={}", "test", "-f", text="kept/b")
@@ -69,28 +73,51 @@ class Cases:
         self.create(".env", "a.o", "src/b.o", "src/named.o", "src/build/c", "build/d")
         options = "--send=.", "--send=src/named.o", "--exclude=.env", "--exclude=*.o", "--exclude=/build"
         self.assertEqual(self.client.zkq("run", *options, "--shell", NAMES).stdout, "./src/build/c ./src/named.o\n")
-        self.client.write("job.yaml", "send: .\nexclude: ['*.o', '*.yaml']\nstages:\n"
-                          "  a: {exclude: build, shell: %s}\n  b: {exclude: '.*', shell: %s}\n" % ((json.dumps(NAMES),) * 2))
-        self.assertCountEqual(self.client.zkq("run", "--file=job.yaml").stdout.splitlines(), ["./.env", "./build/d ./src/build/c"])
+        self.client.write(
+            "job.yaml",
+            "send: .\nexclude: ['*.o', '*.yaml']\nstages:\n"
+            "  a: {exclude: build, shell: %s}\n  b: {exclude: '.*', shell: %s}\n" % ((json.dumps(NAMES),) * 2),
+        )
+        self.assertCountEqual(
+            self.client.zkq("run", "--file=job.yaml").stdout.splitlines(), ["./.env", "./build/d ./src/build/c"]
+        )
         for pattern in "**/x", "!x", "*.{o,a}", "../x", ".":
             self.client.zkq("submit", "--send=.", "--exclude", pattern, "true", code=64)
 
     @stories.sanitized
     def test_each_member_gets_only_its_files(self):
-        self.create("lib", "in/a.dat", "in/a.idx", "in/\udcff %.dat", "in/\udcff %.idx", "in/d.dat/x", "in/d.idx", "in/no")
+        self.create(
+            "lib", "in/a.dat", "in/a.idx", "in/\udcff %.dat", "in/\udcff %.idx", "in/d.dat/x", "in/d.idx", "in/no"
+        )
         self.assertIn("has no items", self.client.zkq("submit", "--send={}", "true", code=66).stderr)
         self.client.write("items", b"in/a.dat\n./in/\xff %.dat\nin/d.dat\n")
-        done = self.client.zkq("run", "--keep-order", "--each=items", "--send=lib", "--send={}", "--send={.}.idx",
-                               "--shell", ": {}; " + NAMES)
-        self.assertEqual(done.stdout.splitlines(), ["./in/a.dat ./in/a.idx ./lib", "./in/\ufffd %.dat ./in/\ufffd %.idx ./lib",
-                                                    "./in/d.dat/x ./in/d.idx ./lib"])
+        done = self.client.zkq(
+            "run",
+            "--keep-order",
+            "--each=items",
+            "--send=lib",
+            "--send={}",
+            "--send={.}.idx",
+            "--shell",
+            ": {}; " + NAMES,
+        )
+        self.assertEqual(
+            done.stdout.splitlines(),
+            [
+                "./in/a.dat ./in/a.idx ./lib",
+                "./in/\ufffd %.dat ./in/\ufffd %.idx ./lib",
+                "./in/d.dat/x ./in/d.idx ./lib",
+            ],
+        )
 
     def test_stages_and_schedules_select_their_files(self):
         self.create("p/1", "p/2")
         command = json.dumps(": {}; " + NAMES)
-        stages = ("stages:\n  a: {items: ['1', '2'], send: '{}', shell: %s}\n"
-                  "  b: {items: [['1', '2'], ['2', '1']], send: '{2}', shell: %s}\n"
-                  "  c: {array: 2-2, send: '{}', shell: %s}\n" % ((command,) * 3))
+        stages = (
+            "stages:\n  a: {items: ['1', '2'], send: '{}', shell: %s}\n"
+            "  b: {items: [['1', '2'], ['2', '1']], send: '{2}', shell: %s}\n"
+            "  c: {array: 2-2, send: '{}', shell: %s}\n" % ((command,) * 3)
+        )
         self.client.write("p/job.yaml", stages)
         done = self.client.zkq("run", "--keep-order", "--file=p/job.yaml")
         self.assertEqual([line.split()[-1] for line in done.stdout.splitlines()], ["./1", "./2", "./2", "./1", "./2"])
@@ -140,8 +167,11 @@ class Stored(Cases, unittest.TestCase):
             self.store.signal(signal.SIGCONT)
 
             def find_piece():
-                return [path for path in set(glob.glob(self.worker.state_dir + "/cache/*")) - known
-                        if os.path.getsize(path) == 4000000]
+                return [
+                    path
+                    for path in set(glob.glob(self.worker.state_dir + "/cache/*")) - known
+                    if os.path.getsize(path) == 4000000
+                ]
 
             self.cluster.wait(find_piece, 60, "the download")
             with open(find_piece()[0], "r+b") as piece:
@@ -164,7 +194,9 @@ class Expired(unittest.TestCase):
             first.zkq("run", "--array=1-2000", "--return=out/{}", "--shell", command, code=1)
             job = json.loads(first.zkq("show", "--json", "last").stdout)["items"][0]["id"]
             cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1000}')
-            cluster.wait(lambda: cluster.zkq("show", job + "[1]").returncode != 0, 120, "retention removes the first result")
+            cluster.wait(
+                lambda: cluster.zkq("show", job + "[1]").returncode != 0, 120, "retention removes the first result"
+            )
             # No further result may disappear while a retry reads it.
             cramped.terminate()
             cluster.client.set(stories.QUEUE, b'{"v":1}')
@@ -187,14 +219,18 @@ class Kept(unittest.TestCase):
         os.chmod(cluster.folder, 0o755)
         has_nobody = conditions.succeeds("setpriv", "--reuid=65534", *cluster.program("zkq"), "--version")
         cluster.dispatcher("d1")
-        self.worker = cluster.worker("w1", 4, queues="default,other", extra=["--user=nobody"] * has_nobody + list(options))
+        self.worker = cluster.worker(
+            "w1", 4, queues="default,other", extra=["--user=nobody"] * has_nobody + list(options)
+        )
         cluster.ready(1)
         cluster.store()
         self.client = userdir.Client(cluster, "client")
 
     def write_reference(self, seed, size=2 << 20):
         self.client.write("ref", random.Random(seed).randbytes(size))
-        return subprocess.run("cksum <ref", shell=True, cwd=self.client.directory, capture_output=True, text=True, check=True).stdout.strip()
+        return subprocess.run(
+            "cksum <ref", shell=True, cwd=self.client.directory, capture_output=True, text=True, check=True
+        ).stdout.strip()
 
     def show(self, *options, then=":"):
         """Returns the set of what the tasks have seen."""
@@ -205,11 +241,15 @@ class Kept(unittest.TestCase):
     def test_share(self):
         self.start()
         client, checksum = self.client, self.write_reference(1)
-        (inode, *seen), = self.show("--share=ref", "--array=1-8")
+        ((inode, *seen),) = self.show("--share=ref", "--array=1-8")
         self.assertEqual(seen, ["444", checksum])
-        client.write("p.yaml", "stages:\n  one: {share: [ref], shell: \"%s\"}\n" % self.SHOW)
+        client.write("p.yaml", 'stages:\n  one: {share: [ref], shell: "%s"}\n' % self.SHOW)
         client.write("job.sh", "#!/bin/sh\n#ZKQ --share=ref\n" + self.SHOW)
-        for command in ["--file=p.yaml"], ["./job.sh"], ["--share=" + client.path("ref"), "--return=.", "--shell", self.SHOW]:
+        for command in (
+            ["--file=p.yaml"],
+            ["./job.sh"],
+            ["--share=" + client.path("ref"), "--return=.", "--shell", self.SHOW],
+        ):
             self.assertEqual(client.zkq("run", *command).stdout.split(" ", 2), [inode, "444", checksum + "\n"])
         self.assertTrue(os.stat(client.path("ref")).st_mode & 0o200)
         client.zkq("queue", "create", "other")
@@ -220,7 +260,9 @@ class Kept(unittest.TestCase):
             self.assertEqual({one[1:] for one in seen}, {("444", checksum)}, change)
         for change, options in ("echo >>ref", []), ("echo 1<>ref", ["--chdir=/"]):
             text = 'cd "$ZKQ_SCRATCH"; %s; chmod u+w ref; %s; chmod u-w ref' % (self.SHOW, change)
-            done = client.zkq("run", "--share=ref", "--array=1-3", "--max-running=1", *options, "--shell", text, code=125)
+            done = client.zkq(
+                "run", "--share=ref", "--array=1-3", "--max-running=1", *options, "--shell", text, code=125
+            )
             self.assertEqual([line.split(" ", 2)[1:] for line in done.stdout.splitlines()], [["444", checksum]] * 3)
             self.assertRegex(done.stderr, "3 FAILED .*has changed the shared file ref")
         self.assertIn("use send", client.zkq("run", "--share={}", "--array=1", "true", code=125).stderr)
@@ -265,7 +307,9 @@ class Kept(unittest.TestCase):
             checksum = self.write_reference(1, 16 << 20)
             free = []
             for options in [], ["--array=1-8"]:
-                lines = self.client.zkq("run", "--send=ref", *options, "--shell", self.SHOW + " $(stat -fc '%a %S' .); echo 1<>ref").stdout
+                lines = self.client.zkq(
+                    "run", "--send=ref", *options, "--shell", self.SHOW + " $(stat -fc '%a %S' .); echo 1<>ref"
+                ).stdout
                 self.assertEqual({" ".join(line.split()[1:4]) for line in lines.splitlines()}, {"644 " + checksum})
                 free.append(min(int(line.split()[4]) * int(line.split()[-1]) for line in lines.splitlines()))
             self.assertLess(free[0] - free[1], 16 << 20)

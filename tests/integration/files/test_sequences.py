@@ -53,11 +53,23 @@ class Directory:
 
 
 def chains():
-    link = st.fixed_dictionaries({
-        "form": st.sampled_from(list(FORMS)), "sends": st.booleans(), "appends": st.booleans(),
-        "return": st.sampled_from([".", "log"]), "follows": st.booleans(), "user_edits": st.sampled_from([False, False, True])})
-    return st.fixed_dictionaries({"origin": st.sampled_from(["user", "task", "elsewhere"]), "first": link,
-                                  "links": st.lists(link, min_size=1, max_size=4)})
+    link = st.fixed_dictionaries(
+        {
+            "form": st.sampled_from(list(FORMS)),
+            "sends": st.booleans(),
+            "appends": st.booleans(),
+            "return": st.sampled_from([".", "log"]),
+            "follows": st.booleans(),
+            "user_edits": st.sampled_from([False, False, True]),
+        }
+    )
+    return st.fixed_dictionaries(
+        {
+            "origin": st.sampled_from(["user", "task", "elsewhere"]),
+            "first": link,
+            "links": st.lists(link, min_size=1, max_size=4),
+        }
+    )
 
 
 def run_chain(trial, case):
@@ -81,14 +93,18 @@ def run_chain(trial, case):
         if link["appends"]:
             wanted.append(next(directory.lines))
             script = "echo %s >>log" % wanted[-1]
-        refusal = directory.zkq(*words, "--return=" + link["return"], "--shell", script, cwd=elsewhere if is_foreign else None)
+        refusal = directory.zkq(
+            *words, "--return=" + link["return"], "--shell", script, cwd=elsewhere if is_foreign else None
+        )
         if refusal:
             if not is_edited:
                 raise Wrong("ordinary work was refused")
             trial.refused("the user and a task have changed the same file")
             if refusal == "input":
-                return      # the task has not run, so the next has nothing to receive
-        elif link["follows"] and not is_foreign and [line for line in directory.read("log") if line in wanted] != wanted:
+                return  # the task has not run, so the next has nothing to receive
+        elif (
+            link["follows"] and not is_foreign and [line for line in directory.read("log") if line in wanted] != wanted
+        ):
             raise Wrong("the log lacks the lines of a task", wanted, directory.read("log"))
         if link["user_edits"]:
             directory.append("log")
@@ -96,9 +112,15 @@ def run_chain(trial, case):
 
 
 def collections():
-    day = st.fixed_dictionaries({
-        "form": st.sampled_from(list(FORMS)), "arrivals": st.integers(0, 2), "sends_archive": st.booleans(),
-        "removal": st.sampled_from(["rm $f", ": >$f"]), "extension": st.sampled_from([None, "--send=archive", "--receive=last"])})
+    day = st.fixed_dictionaries(
+        {
+            "form": st.sampled_from(list(FORMS)),
+            "arrivals": st.integers(0, 2),
+            "sends_archive": st.booleans(),
+            "removal": st.sampled_from(["rm $f", ": >$f"]),
+            "extension": st.sampled_from([None, "--send=archive", "--receive=last"]),
+        }
+    )
     return st.lists(day, min_size=2, max_size=4)
 
 
@@ -114,7 +136,7 @@ def run_collection(trial, days):
         script = "for f in $(find in -type f); do cat $f; %s; done >>archive" % day["removal"]
         sends_archive = day["sends_archive"] and number > 0
         if not sends_archive and directory.read("in/*"):
-            directory.ledger -= set(wanted) - set(directory.read(TRASH + "/**/*"))      # as with scp
+            directory.ledger -= set(wanted) - set(directory.read(TRASH + "/**/*"))  # as with scp
         wanted = wanted * sends_archive + directory.read("in/*")
         if directory.zkq(*run, *["--send=archive"] * sends_archive, "--send=in", "--return=.", "--shell", script):
             raise Wrong("ordinary work was refused")
@@ -123,7 +145,9 @@ def run_collection(trial, days):
             wanted.append(next(directory.lines))
             directory.zkq(*run, day["extension"], "--return=archive", "--shell", "echo %s >>archive" % wanted[-1])
         if sorted(directory.read("archive")) != sorted(wanted) or directory.read("in/*"):
-            raise Wrong("the archive does not have each line once", wanted, directory.read("archive"), directory.read("in/*"))
+            raise Wrong(
+                "the archive does not have each line once", wanted, directory.read("archive"), directory.read("in/*")
+            )
 
 
 @randomized.needs_hypothesis

@@ -16,7 +16,18 @@ from harness.userdir import TRASH, Client, read_trash
 IN_PLACE = ["run", "--send=.", "--return=.", "--shell"]
 NOBODY = 65534
 # Some architectures lack the calls with a question mark.
-CHANGING_CALLS = ["?mkdir", "mkdirat", "linkat", "symlinkat", "?renameat", "renameat2", "unlinkat", "fchmod", "fsync", "utimensat"]
+CHANGING_CALLS = [
+    "?mkdir",
+    "mkdirat",
+    "linkat",
+    "symlinkat",
+    "?renameat",
+    "renameat2",
+    "unlinkat",
+    "fchmod",
+    "fsync",
+    "utimensat",
+]
 
 
 class Trash(unittest.TestCase):
@@ -36,15 +47,23 @@ class Trash(unittest.TestCase):
         return client
 
     def run_through(self, wrapper, client, *arguments):
-        return subprocess.run([*wrapper, *self.cluster.program("zkq"), *arguments], cwd=client.directory, check=False, text=True,
-                              env=self.cluster.environment, stdin=subprocess.DEVNULL, capture_output=True, timeout=120)
+        return subprocess.run(
+            [*wrapper, *self.cluster.program("zkq"), *arguments],
+            cwd=client.directory,
+            check=False,
+            text=True,
+            env=self.cluster.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=120,
+        )
 
     @stories.short
     @stories.sanitized
     def test_message_and_privacy(self):
         client = self.new_client("d/a", "log")
         task = client.zkq("submit", "-qf", "--json", *IN_PLACE[1:], "rm d/a; : >log")
-        directory, = pathlib.Path(client.path(TRASH)).glob("default.*")
+        (directory,) = pathlib.Path(client.path(TRASH)).glob("default.*")
         self.assertIn('"id":"%s"' % directory.name, task.stdout)
         self.assertIn("moved 2 deleted or emptied files to .zkq-trash/%s: d/a, log\n" % directory.name, task.stderr)
         self.assertIn("these may be the only copies; .zkq-trash holds 6 B", task.stderr)
@@ -54,7 +73,13 @@ class Trash(unittest.TestCase):
 
     def test_never_sent_or_returned(self):
         client = self.new_client(TRASH + "/id/a~", "d/" + TRASH + "/id/b~", TRASH + "-1000/id/c~", ".rc")
-        done = client.zkq("run", "-q", "--return=.*", *IN_PLACE[1:], "find . -type f; mkdir -p {0}/id; touch {0}/id/a~ .rc".format(TRASH))
+        done = client.zkq(
+            "run",
+            "-q",
+            "--return=.*",
+            *IN_PLACE[1:],
+            "find . -type f; mkdir -p {0}/id; touch {0}/id/a~ .rc".format(TRASH),
+        )
         self.assertEqual((done.stdout, done.stderr), ("./.rc\n", ""))
         os.symlink(TRASH + "/id", client.path("link"))
         for path in TRASH, TRASH + "/id/a~", "link", "link/a~", self.new_client(TRASH + "/a~").path(TRASH + "/a~"):
@@ -69,14 +94,19 @@ class Trash(unittest.TestCase):
             client = self.new_client("a", "d/b")
             subprocess.run([*obstacle.split(), TRASH], cwd=client.directory, check=True)
             self.assertIn("cannot move a to .zkq-trash", client.zkq(*IN_PLACE, "mv a new", code=125).stderr)
-            self.assertEqual((sorted(os.listdir(client.directory)), os.listdir(client.path("d"))), ([TRASH, "a", "d"], ["b"]))
+            self.assertEqual(
+                (sorted(os.listdir(client.directory)), os.listdir(client.path("d"))), ([TRASH, "a", "d"], ["b"])
+            )
 
     @stories.sanitized
     def test_nothing_is_overwritten(self):
         """The suffix makes these names collide, and the task stands in for an earlier command with its id."""
         names = ["a", "a~/b", "x" * 254, "x" * 254 + "y"]
         client = self.new_client(*names)
-        client.zkq(*IN_PLACE, "rm -r *; cd %s; mkdir -p $PWD/%s/$ZKQ_ID; cd %s/*; printf old >a~" % (client.directory, TRASH, TRASH))
+        client.zkq(
+            *IN_PLACE,
+            "rm -r *; cd %s; mkdir -p $PWD/%s/$ZKQ_ID; cd %s/*; printf old >a~" % (client.directory, TRASH, TRASH),
+        )
         self.assertEqual(os.listdir(client.directory), [TRASH])
         self.assertEqual(sorted(data.decode() for _, data in read_trash(client.directory)), sorted([*names, "old"]))
 
@@ -94,7 +124,9 @@ class Trash(unittest.TestCase):
         self.addCleanup(subprocess.run, ["umount", client.path(TRASH)], check=True)
         client.write("large", "x" * 100000)
         self.assertIn("No space left", client.zkq(*IN_PLACE, "mv a new; rm large", code=125).stderr)
-        self.assertEqual((sorted(os.listdir(client.directory)), read_trash(client.directory)), ([TRASH, "a", "large"], []))
+        self.assertEqual(
+            (sorted(os.listdir(client.directory)), read_trash(client.directory)), ([TRASH, "a", "large"], [])
+        )
         os.symlink("a", client.path("link"))
         os.chmod(client.path("a"), 0o751)
         before = os.stat(client.path("a"))
@@ -105,7 +137,12 @@ class Trash(unittest.TestCase):
 
     def test_directory_of_a_team(self):
         conditions.require_other_users(NOBODY)
-        client, as_nobody = self.new_client("a", "b"), ["setpriv", "--reuid=%d" % NOBODY, "--regid=%d" % NOBODY, "--clear-groups"]
+        client, as_nobody = self.new_client("a", "b"), [
+            "setpriv",
+            "--reuid=%d" % NOBODY,
+            "--regid=%d" % NOBODY,
+            "--clear-groups",
+        ]
         if not conditions.succeeds(*as_nobody, *self.cluster.program("zkq"), "--version"):
             self.skipTest("another user cannot run the programs")
         os.chmod(self.cluster.folder, 0o755)
@@ -113,17 +150,25 @@ class Trash(unittest.TestCase):
         client.zkq(*IN_PLACE, "rm a")
         done = self.run_through(as_nobody, client, *IN_PLACE, "rm b")
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual([path.name for path in pathlib.Path(client.directory).glob("%s-%d/*/*" % (TRASH, NOBODY))], ["b~"])
+        self.assertEqual(
+            [path.name for path in pathlib.Path(client.directory).glob("%s-%d/*/*" % (TRASH, NOBODY))], ["b~"]
+        )
 
     def kill_client(self, call, number, has_links):
         """Kills a client before it makes a system call for the number-th time. Returns False if it has finished
         first."""
         removed = ["d/deleted", "emptied", "moved", "to-directory", "to-link"]
         client = self.new_client("edited", *removed)
-        script = ("rm -r d to-*; : >emptied; mv moved new; printf + >>edited; mkdir to-directory; touch to-directory/a; "
-                  "ln -s new to-link")
-        tracer = ["strace", "-o/dev/null", *["-einject=linkat:error=EXDEV"] * (not has_links),
-                  "-einject=%s:signal=KILL:when=%d" % (call, number)]
+        script = (
+            "rm -r d to-*; : >emptied; mv moved new; printf + >>edited; mkdir to-directory; touch to-directory/a; "
+            "ln -s new to-link"
+        )
+        tracer = [
+            "strace",
+            "-o/dev/null",
+            *["-einject=linkat:error=EXDEV"] * (not has_links),
+            "-einject=%s:signal=KILL:when=%d" % (call, number),
+        ]
         done = self.run_through(tracer, client, *IN_PLACE, script)
         self.assertIn(done.returncode, [0, -signal.SIGKILL], done.stderr)
         trash = dict(read_trash(client.directory))

@@ -32,7 +32,15 @@ def deleted(path):
 
 
 def regular(path, data, mode=0o644):
-    return "f - %o 1.000000000 %d %s %s %s %s:0:%d" % (mode, len(data), sha256(data), "1" * 16, path, sha256(data), len(data))
+    return "f - %o 1.000000000 %d %s %s %s %s:0:%d" % (
+        mode,
+        len(data),
+        sha256(data),
+        "1" * 16,
+        path,
+        sha256(data),
+        len(data),
+    )
 
 
 def link(path, target):
@@ -40,8 +48,11 @@ def link(path, target):
 
 
 def read_files(top):
-    return {str(path.relative_to(top)): os.readlink(path) if path.is_symlink() else path.read_text()
-            for path in pathlib.Path(top).rglob("*") if (path.is_symlink() or not path.is_dir()) and TRASH not in path.parts}
+    return {
+        str(path.relative_to(top)): os.readlink(path) if path.is_symlink() else path.read_text()
+        for path in pathlib.Path(top).rglob("*")
+        if (path.is_symlink() or not path.is_dir()) and TRASH not in path.parts
+    }
 
 
 class WriteBack(unittest.TestCase):
@@ -75,9 +86,20 @@ class WriteBack(unittest.TestCase):
     def running(self, client, options, lines, member="", **fields):
         """Yields the process of a zkq run that gets a forged result."""
         gate = client.directory + ".gate"
-        command = self.cluster.program("zkq") + ["run", *options, "--shell", "until [ -e %s ]; do sleep 0.02; done" % gate]
-        with subprocess.Popen(command, cwd=client.directory, env=self.cluster.environment, text=True,
-                              stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+        command = self.cluster.program("zkq") + [
+            "run",
+            *options,
+            "--shell",
+            "until [ -e %s ]; do sleep 0.02; done" % gate,
+        ]
+        with subprocess.Popen(
+            command,
+            cwd=client.directory,
+            env=self.cluster.environment,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+        ) as process:
             try:
                 task = process.stderr.readline().split()[-1]
                 # With --over-http, zkq web would read the result for the suspended client before it is forged.
@@ -107,7 +129,9 @@ class WriteBack(unittest.TestCase):
     def test_deletion_needs_a_pattern(self):
         client = self.new_client("out/a", "source")
         options = ["--send=.", "--return=out"]
-        messages = self.run_forged(client, options, [deleted("out/a"), deleted("source")], 125, return_spec={"return": ["."]})
+        messages = self.run_forged(
+            client, options, [deleted("out/a"), deleted("source")], 125, return_spec={"return": ["."]}
+        )
         self.assertIn("source, which was not requested", messages)
         self.assertEqual(sorted(read_files(client.directory)), ["out/a", "source"])
         self.assertIn("moved 1 deleted or emptied file", self.run_forged(client, options, [deleted("out/a")], 0))
@@ -115,28 +139,42 @@ class WriteBack(unittest.TestCase):
 
     def test_unsent_file_is_not_deleted(self):
         client = self.new_client("d/sent", "d/excluded", "unsent")
-        messages = self.run_forged(client, ["--send=d", "--exclude=excluded", "--return=."],
-                                   map(deleted, ["d", "d/excluded", "d/sent", "unsent"]), 0)
+        messages = self.run_forged(
+            client,
+            ["--send=d", "--exclude=excluded", "--return=."],
+            map(deleted, ["d", "d/excluded", "d/sent", "unsent"]),
+            0,
+        )
         self.assertEqual(sorted(read_files(client.directory)), ["d/excluded", "unsent"])
         self.assertIn("unsent", messages)
 
     def test_file_of_another_member_is_not_deleted(self):
         client = self.new_client("in/1", "in/2")
-        self.run_forged(client, ["--array=1-2", "--send=in/{}", "--return=in", "-eITEM={}"], map(deleted, ["in/1", "in/2"]), 0, member="[1]")
+        self.run_forged(
+            client,
+            ["--array=1-2", "--send=in/{}", "--return=in", "-eITEM={}"],
+            map(deleted, ["in/1", "in/2"]),
+            0,
+            member="[1]",
+        )
         self.assertEqual(sorted(read_files(client.directory)), ["in/2"])
 
     def test_edited_file_is_not_deleted(self):
         for edit in "printf b >a; touch -r other a", "chmod 600 a", "ln -sf other a":
             client = self.new_client("a", "other")
             subprocess.run(["touch", "-r", "other", "a"], cwd=client.directory, check=True)
-            done = client.zkq("run", "--send=.", "--return=.", "--shell", "rm a other; cd %s; %s" % (client.directory, edit), code=125)
+            done = client.zkq(
+                "run", "--send=.", "--return=.", "--shell", "rm a other; cd %s; %s" % (client.directory, edit), code=125
+            )
             self.assertIn("a, which the task has deleted, was changed both", done.stderr)
             self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
 
     def test_only_empty_directory_is_deleted(self):
         client = self.new_client("d/sent", "e/sent")
         client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d e; echo mine >%s" % client.path("d/new"))
-        self.assertEqual((read_files(client.directory), sorted(os.listdir(client.directory))), ({"d/new": "mine\n"}, [TRASH, "d"]))
+        self.assertEqual(
+            (read_files(client.directory), sorted(os.listdir(client.directory))), ({"d/new": "mine\n"}, [TRASH, "d"])
+        )
         client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d; touch d %s" % client.path("d/newer"), code=125)
         self.assertEqual(sorted(read_files(client.directory)), ["d/new", "d/newer"])
 
@@ -144,7 +182,9 @@ class WriteBack(unittest.TestCase):
         for pattern in "data", ".":
             client, elsewhere = self.new_client(), self.new_client("a", "b")
             os.symlink(elsewhere.directory, client.path("data"))
-            done = client.zkq("run", "--send=data", "--return=" + pattern, "--return=all", "--shell", "mv data/a all", code=125)
+            done = client.zkq(
+                "run", "--send=data", "--return=" + pattern, "--return=all", "--shell", "mv data/a all", code=125
+            )
             self.assertIn("data/a, which the task has deleted, is below a symbolic link", done.stderr)
             self.assertEqual(sorted(read_files(elsewhere.directory)), ["a", "b"])
             self.assertEqual(os.listdir(client.directory), ["data"])
@@ -157,7 +197,10 @@ class WriteBack(unittest.TestCase):
 
     def test_protected_deletion_refuses_all_changes(self):
         for removal in "rm .rc", "true >.rc", "ln -sf all .rc":
-            client, text = self.new_client(".rc", "all"), "---\n{send: ., return: ., shell: cat .rc >>all; %s}" % removal
+            client, text = (
+                self.new_client(".rc", "all"),
+                "---\n{send: ., return: ., shell: cat .rc >>all; %s}" % removal,
+            )
             self.assertIn("run it again with --trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
             client.zkq("run", "--trust-file", "--file=-", text=text)
             self.assertEqual((client.read("all"), read_trash(client.directory)), ("all.rc", [(".rc", b".rc")]))
@@ -165,10 +208,17 @@ class WriteBack(unittest.TestCase):
     def test_received_deletion_needs_a_source_that_was_sent_the_file(self):
         """The forger knows the contents, and claims that each file was sent."""
         names = ["in/excluded", "in/sent", "unsent"]
-        lines = [deleted(name).replace("1" * 16, sha256(b"f" + sha256(name.encode()).encode())[:16] + "1" * 16) for name in names]
+        lines = [
+            deleted(name).replace("1" * 16, sha256(b"f" + sha256(name.encode()).encode())[:16] + "1" * 16)
+            for name in names
+        ]
         client, other = self.new_client(*names), self.new_client(*names)
         sources = [one.submit("--send=in", "--exclude=excluded", "--return=in", "true") for one in (client, other)]
-        for option, left in ("--after=" + sources[0], names), ("--receive=" + sources[1], names), ("--receive=" + sources[0], names[::2]):
+        for option, left in (
+            ("--after=" + sources[0], names),
+            ("--receive=" + sources[1], names),
+            ("--receive=" + sources[0], names[::2]),
+        ):
             self.run_forged(client, [option, "--return=."], lines, 0)
             self.assertEqual(sorted(read_files(client.directory)), left)
 
@@ -176,7 +226,11 @@ class WriteBack(unittest.TestCase):
         client = self.new_client("in/1", "in/2", "in/3", "in/4")
         client.submit("--array=1-2", "--send=in/{}", "--return=in", "rm", "in/{}")
         client.zkq("run", "--receive=last", "--return=in", "true")
-        client.zkq("run", "--file=-", text="return: in\nstages: {a: {array: 3-4, send: 'in/{}', shell: 'rm in/{}'}, b: {receive: a, shell: ls}}")
+        client.zkq(
+            "run",
+            "--file=-",
+            text="return: in\nstages: {a: {array: 3-4, send: 'in/{}', shell: 'rm in/{}'}, b: {receive: a, shell: ls}}",
+        )
         self.assertEqual((read_files(client.directory), len(read_trash(client.directory))), ({}, 4))
 
     def test_task_in_another_directory_deletes_nothing(self):
@@ -185,9 +239,16 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(read_files(client.directory), {"a": "a", "b": "b"})
 
     def test_result_cannot_reach_the_trash(self):
-        for line in regular(TRASH + "/id/a~", b""), regular("d/.ZKQ-TRASH/a", b""), deleted(TRASH), link("l", TRASH + "/id"):
+        for line in (
+            regular(TRASH + "/id/a~", b""),
+            regular("d/.ZKQ-TRASH/a", b""),
+            deleted(TRASH),
+            link("l", TRASH + "/id"),
+        ):
             client = self.new_client(TRASH + "/id/a~")
-            self.run_forged(client, ["--trust-file", "--send=.", "--return=."], [line.replace(" %s:0:0" % sha256(b""), "")], 125)
+            self.run_forged(
+                client, ["--trust-file", "--send=.", "--return=."], [line.replace(" %s:0:0" % sha256(b""), "")], 125
+            )
             self.assertEqual((os.listdir(client.directory), client.read(TRASH + "/id/a~")), ([TRASH], TRASH + "/id/a~"))
 
     def test_input_of_a_failed_job_stays(self):
@@ -197,21 +258,30 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
         self.assertIn("the files of 1 successful member were not written", done.stderr)
         self.assertIn("would change the input of the job: 1;", done.stderr)
-        advice, = re.findall("zkq get .*; cp .*", done.stderr)
+        (advice,) = re.findall("zkq get .*; cp .*", done.stderr)
         self.assertIn(advice, client.zkq("get", "--force", "last", code=1).stderr)
-        subprocess.run(advice.replace("zkq", shlex.join(self.cluster.program("zkq"))), shell=True, cwd=client.directory,
-                       env=self.cluster.environment, check=True)
+        subprocess.run(
+            advice.replace("zkq", shlex.join(self.cluster.program("zkq"))),
+            shell=True,
+            cwd=client.directory,
+            env=self.cluster.environment,
+            check=True,
+        )
         self.assertEqual((client.read("1"), client.read("2")), ("1more\n", "2"))
 
     def test_output_that_the_command_names_is_no_input(self):
         client = self.new_client("out/a")
-        client.zkq("run", "--array=1-2", "--return=out", "--shell", "test {} = 1; mkdir out; echo new | tee out/a", code=1)
+        client.zkq(
+            "run", "--array=1-2", "--return=out", "--shell", "test {} = 1; mkdir out; echo new | tee out/a", code=1
+        )
         self.assertEqual(client.read("out/a"), "new\n")
 
     def test_get_deletes_nothing(self):
         client = self.new_client("a")
         client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
-        self.assertIn("has deleted 1 file that you still have", client.zkq("get", "--force", "--trust-file", "last").stderr)
+        self.assertIn(
+            "has deleted 1 file that you still have", client.zkq("get", "--force", "--trust-file", "last").stderr
+        )
         self.assertEqual(read_files(client.directory), {"a": "a", "b": "a"})
 
     def test_definition_of_another_submitter_deletes_nothing(self):
@@ -246,7 +316,9 @@ class WriteBack(unittest.TestCase):
         # The worker may have been suspended before it has reported its drain.
         options = ["--array=1", "--not-on=stuck", "--send=.", "--return=."]
         with self.running(client, options, lines, member="[1]", worker="stuck") as process:
-            self.cluster.wait(lambda: glob.glob(client.path(".zkq-partial-*")) or process.poll() is not None, 60, "the download")
+            self.cluster.wait(
+                lambda: glob.glob(client.path(".zkq-partial-*")) or process.poll() is not None, 60, "the download"
+            )
             yield process
 
     def test_changes_during_the_download(self):
@@ -254,7 +326,11 @@ class WriteBack(unittest.TestCase):
         self.cluster.ready(2)
         self.cluster.zkq("worker", "drain", "stuck")
         # One of the helpers serves downloads.
-        helpers = [int(pid) for path in glob.glob("/proc/%d/task/*/children" % stuck.pid) for pid in pathlib.Path(path).read_text().split()]
+        helpers = [
+            int(pid)
+            for path in glob.glob("/proc/%d/task/*/children" % stuck.pid)
+            for pid in pathlib.Path(path).read_text().split()
+        ]
         for action in "changed", "deleted", "interrupt", "missing":
             # A small file would be read ahead with its manifest, before any local file is compared.
             client, data = self.new_client("changed", "deleted"), action.encode() * 50000
@@ -273,7 +349,9 @@ class WriteBack(unittest.TestCase):
                     os.kill(pid, signal.SIGCONT)
                 messages = process.stderr.read()
                 self.assertEqual(process.wait(), 125, messages)
-            self.assertEqual((read_files(client.directory), "changed both" in messages), (before, action in before), messages)
+            self.assertEqual(
+                (read_files(client.directory), "changed both" in messages), (before, action in before), messages
+            )
 
     # ---- other files ----
 
@@ -281,7 +359,13 @@ class WriteBack(unittest.TestCase):
         """A file that is moved into place with its directory keeps all of its times."""
         for edit in "printf OUT/A >out/a; touch -r old/a out/a", "mv out was; mv old out", "mv old/a out/a":
             client = self.new_client("out/a", "old/a")
-            client.zkq("run", "--return=out", "--shell", "mkdir out; touch out/a out/b; cd %s; %s" % (client.directory, edit), code=125)
+            client.zkq(
+                "run",
+                "--return=out",
+                "--shell",
+                "mkdir out; touch out/a out/b; cd %s; %s" % (client.directory, edit),
+                code=125,
+            )
             self.assertEqual((len(client.read("out/a")), os.listdir(client.path("out"))), (5, ["a"]))
 
     def test_plain_name_is_returned_beside_other_matches(self):
@@ -291,8 +375,17 @@ class WriteBack(unittest.TestCase):
 
     def test_excluded_files_are_no_leftovers(self):
         client = self.new_client(".venv/python", "src/cache/a", "out/old")
-        done = client.zkq("run", "--send=.", "--return=.", "--exclude=.venv", "--exclude=cache", "--exclude=out",
-                          "--return=out", "--shell", "mkdir out; touch out/new")
+        done = client.zkq(
+            "run",
+            "--send=.",
+            "--return=.",
+            "--exclude=.venv",
+            "--exclude=cache",
+            "--exclude=out",
+            "--return=out",
+            "--shell",
+            "mkdir out; touch out/new",
+        )
         self.assertIn("not part of the result: out/old;", done.stderr)
 
     def test_changed_target_of_a_sent_link(self):
@@ -310,16 +403,27 @@ class WriteBack(unittest.TestCase):
         done = client.zkq("run", "--send=a", "--send=b", "--return=a", "--shell", "echo more >>a", code=125)
         self.assertIn("a is a hard link to another sent file", done.stderr)
         self.assertEqual(read_files(client.directory), {"a": "a", "b": "a", "c": "c", "backup": "c"})
-        client.zkq("run", "--send=.", "--exclude=backup", "--return=.", "--shell", "for f in a b c; do printf new >$f; done")
+        client.zkq(
+            "run", "--send=.", "--exclude=backup", "--return=.", "--shell", "for f in a b c; do printf new >$f; done"
+        )
         self.assertEqual(read_files(client.directory), {"a": "new", "b": "new", "c": "new", "backup": "c"})
 
     def test_links_stay_inside(self):
         client = self.new_client("secret")
         os.symlink("/etc", client.path("etc"))
-        links = {"out/absolute": "/etc", "out/chain": "absolute/passwd", "out/detour": "inner/../..", "out/inner": "x",
-                 "out/secret": "../secret", "out/through": "../etc/passwd", "out/up": "../.."}
+        links = {
+            "out/absolute": "/etc",
+            "out/chain": "absolute/passwd",
+            "out/detour": "inner/../..",
+            "out/inner": "x",
+            "out/secret": "../secret",
+            "out/through": "../etc/passwd",
+            "out/up": "../..",
+        }
         client.write("out/x", "")
-        messages = self.run_forged(client, ["--send=out", "--return=out", "--return=[eo]*"], [link(*pair) for pair in links.items()], 125)
+        messages = self.run_forged(
+            client, ["--send=out", "--return=out", "--return=[eo]*"], [link(*pair) for pair in links.items()], 125
+        )
         self.assertEqual(sorted(os.listdir(client.path("out"))), ["inner", "x"], messages)
         self.assertEqual([name for name in links if "the link " + name not in messages], ["out/inner"])
 
@@ -340,17 +444,25 @@ class WriteBack(unittest.TestCase):
             os.setxattr(client.path("listed"), ACL, acl)
 
         def describe():
-            return [(os.stat(path).st_mode, os.stat(path).st_gid, [os.getxattr(path, name) for name in os.listxattr(path)])
-                    for path in sorted(glob.glob(client.path("*")))]
+            return [
+                (os.stat(path).st_mode, os.stat(path).st_gid, [os.getxattr(path, name) for name in os.listxattr(path)])
+                for path in sorted(glob.glob(client.path("*")))
+            ]
+
         before = describe()
         client.zkq("run", "--return=*", "--shell", "umask 022; touch private group listed")
         self.assertEqual((describe(), set(read_files(client.directory).values())), (before, {""}))
-        self.assertIn("private has the mode 600", client.zkq("run", "--send=.", "--return=.", "chmod", "644", "private").stderr)
+        self.assertIn(
+            "private has the mode 600", client.zkq("run", "--send=.", "--return=.", "chmod", "644", "private").stderr
+        )
 
     def test_protected_changes_are_reported(self):
         for command in "mkdir .empty", "chmod +x .rc", "rm .rc":
             client = self.new_client(".rc")
-            self.assertIn("--trust-file", client.zkq("run", "--file=-", text="---\n{send: ., return: ., shell: %s}" % command, code=125).stderr)
+            self.assertIn(
+                "--trust-file",
+                client.zkq("run", "--file=-", text="---\n{send: ., return: ., shell: %s}" % command, code=125).stderr,
+            )
             self.assertEqual((os.listdir(client.directory), os.access(client.path(".rc"), os.X_OK)), ([".rc"], False))
 
     def test_floods(self):
@@ -360,7 +472,10 @@ class WriteBack(unittest.TestCase):
         self.store.put(piece)
         disk = os.statvfs(client.directory)
         huge = "f - 644 1.000000000 %d %s %s huge" % (2 * disk.f_blocks * disk.f_frsize, "0" * 64, "1" * 16)
-        for lines, message in ([regular("%03d/%sf" % (i, "d/" * 1500), piece) for i in range(100)], "--trust-file"), ([huge], "No space left"):
+        for lines, message in ([regular("%03d/%sf" % (i, "d/" * 1500), piece) for i in range(100)], "--trust-file"), (
+            [huge],
+            "No space left",
+        ):
             self.forge(task, lines)
             self.assertIn(message, client.zkq("get", task, code=74).stderr)
             self.assertEqual(os.listdir(client.directory), [])
@@ -375,10 +490,21 @@ class WriteBack(unittest.TestCase):
 
         def shell(text):
             return subprocess.check_output(text, shell=True, cwd=client.directory, text=True)
-        shell("git init -q; git config user.name a; git config user.email a@example.org; git add .; git commit -qm first")
-        done = client.zkq("run", "--send=.", "--return=.", "--shell",
-                          "git status --porcelain; git mv lib.rs main.rs; git commit -qm second; git gc -q")
-        self.assertEqual((done.stdout, shell("git status --porcelain; git log --format=%s; git fsck; ls")), ("", "second\nfirst\nmain.rs\n"))
+
+        shell(
+            "git init -q; git config user.name a; git config user.email a@example.org; git add .; git commit -qm first"
+        )
+        done = client.zkq(
+            "run",
+            "--send=.",
+            "--return=.",
+            "--shell",
+            "git status --porcelain; git mv lib.rs main.rs; git commit -qm second; git gc -q",
+        )
+        self.assertEqual(
+            (done.stdout, shell("git status --porcelain; git log --format=%s; git fsck; ls")),
+            ("", "second\nfirst\nmain.rs\n"),
+        )
 
     # ---- jobs ----
 
@@ -387,11 +513,15 @@ class WriteBack(unittest.TestCase):
         """After a retry, whose last stage changes a sent file."""
         client, other = self.new_client("total"), self.new_client()
         fixed = client.directory + ".fixed"
-        client.write("p.yaml", """stages:
+        client.write(
+            "p.yaml",
+            """stages:
   part: {array: 1-2, shell: 'test {} = 1 -o -e %s; echo {} >part{}', return: 'part{}'}
   side: {shell: 'mkdir out; echo side >out/side', return: out}
   sum: {send: total, receive: part, after-any: part, shell: cat part? >total, return: total}
-""" % fixed)
+"""
+            % fixed,
+        )
         client.zkq("run", "--file=p.yaml", code=1)
         self.assertEqual(client.read("total"), "total")
         pathlib.Path(fixed).touch()
@@ -412,7 +542,9 @@ class WriteBack(unittest.TestCase):
     def test_retry_notices_collision_with_earlier_member(self):
         client = self.new_client()
         fixed = client.directory + ".fixed"
-        client.zkq("run", "--array=1-2", "--return=same", "--shell", "test {} = 1 -o -e %s; echo {} >same" % fixed, code=1)
+        client.zkq(
+            "run", "--array=1-2", "--return=same", "--shell", "test {} = 1 -o -e %s; echo {} >same" % fixed, code=1
+        )
         pathlib.Path(fixed).touch()
         self.assertIn("same was also changed by", client.zkq("retry", "-f", "last", code=125).stderr)
         self.assertIn("DIR/{}", client.zkq("get", "--force", "last", code=1).stderr)
@@ -422,10 +554,13 @@ class WriteBack(unittest.TestCase):
     def test_kept_stage_does_not_replace_a_correction(self):
         """The stage that runs again passes on what the kept one has made of the old file."""
         client = self.new_client("data", "settings")
-        client.write("p.yaml", """stages:
+        client.write(
+            "p.yaml",
+            """stages:
   first: {send: ., shell: echo more >>data, return: .}
   second: {receive: first, send: settings, shell: grep fixed settings >report, return: .}
-""")
+""",
+        )
         client.zkq("run", "p.yaml", code=1)
         client.write("settings", "fixed")
         client.write("data", "corrected")
@@ -435,13 +570,17 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(client.read("data"), "corrected")
 
     def test_empty_list_sends_nothing(self):
-        self.assertIn("the input is empty", self.new_client().zkq("run", "--each=-", "--send={}", "cat", "{}", text="").stderr)
+        self.assertIn(
+            "the input is empty", self.new_client().zkq("run", "--each=-", "--send={}", "cat", "{}", text="").stderr
+        )
 
     # ---- where files come from ----
 
     def test_edit_during_the_run_is_newer_than_the_result(self):
-        for stages in "a: {send: source, shell: '%s', return: out}", \
-                      "a: {send: source, shell: '%s', return: out}, b: {receive: a, shell: touch out, return: out}":
+        for stages in (
+            "a: {send: source, shell: '%s', return: out}",
+            "a: {send: source, shell: '%s', return: out}, b: {receive: a, shell: touch out, return: out}",
+        ):
             client = self.new_client("source")
             command = "printf SOURCE >%s; cp source out" % client.path("source")
             done = client.zkq("run", "-q", "--file=-", text="stages: {%s}" % (stages % command))
@@ -464,12 +603,17 @@ class WriteBack(unittest.TestCase):
         client.write("sub/d/f", "d/f")
         fixed = client.directory + ".fixed"
         client.write("sub/p.yaml", "send: d\nreturn: d\nshell: mv d/f d/g; test -e %s\n" % fixed)
-        client.write("sub/q.yaml", "send: d\nstages: {a: {shell: touch d/f, return: d}, b: {receive: a, shell: ls d >out, return: out}}")
+        client.write(
+            "sub/q.yaml",
+            "send: d\nstages: {a: {shell: touch d/f, return: d}, b: {receive: a, shell: ls d >out, return: out}}",
+        )
         before = read_files(client.directory)
         self.assertIn("cd " + client.path("sub"), client.zkq("run", "sub/p.yaml", code=125).stderr)
         client.zkq("submit", "-w", "sub/p.yaml", code=1)
         pathlib.Path(fixed).touch()
-        self.assertIn("was sent from the directory of the YAML file", client.zkq("retry", "-f", "last", code=125).stderr)
+        self.assertIn(
+            "was sent from the directory of the YAML file", client.zkq("retry", "-f", "last", code=125).stderr
+        )
         self.assertNotIn("warning", client.zkq("run", "sub/q.yaml").stderr)
         self.assertEqual(read_files(client.directory), {**before, "out": "f\n"})
 
@@ -489,7 +633,10 @@ class WriteBack(unittest.TestCase):
             client.write(broken, "corrected")
             job = client.zkq("retry", "--reread", "--keep-results", "--wait", "last").stdout.strip()
             client.zkq("get", "--directory=got", job)
-            self.assertEqual([client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout], ["corrected"] * 2)
+            self.assertEqual(
+                [client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout],
+                ["corrected"] * 2,
+            )
 
     def test_edit_that_is_only_passed_on_is_named(self):
         text = """send: .
@@ -507,8 +654,15 @@ stages:
         for pattern, options in (".", []), ("out", ["--reread", "--keep-results"]):
             client = self.new_client("out/1", "source")
             fixed = client.directory + ".fixed"
-            client.zkq("run", "--array=1-2", "--send=.", "--return=" + pattern,
-                       "--shell", "test -e out/{} || cp %s out/{}" % fixed, code=1)
+            client.zkq(
+                "run",
+                "--array=1-2",
+                "--send=.",
+                "--return=" + pattern,
+                "--shell",
+                "test -e out/{} || cp %s out/{}" % fixed,
+                code=1,
+            )
             pathlib.Path(fixed).touch()
             os.unlink(client.path("out/1"))
             done = client.zkq("retry", "-qf", *options, "last")
@@ -518,7 +672,9 @@ stages:
 
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
-        client.zkq("submit", "-w", "--array=1-2", "--send={}", "--return={}", "--shell", "test {} = 1; echo more >>{}", code=1)
+        client.zkq(
+            "submit", "-w", "--array=1-2", "--send={}", "--return={}", "--shell", "test {} = 1; echo more >>{}", code=1
+        )
         for options in ["last"], ["--force", "last"], ["--force", "last[1]"]:
             self.assertNotIn("--force", client.zkq("get", *options, code=1).stderr)
         self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
@@ -528,8 +684,15 @@ stages:
             for is_new in True, False:
                 client, other = self.new_client("src/a"), self.new_client("header")
                 path = client.path("src/new") if is_new else other.path("header")
-                client.zkq(command, *["-w"] * (command == "submit"), "--send=src", "--send=" + other.path("header"), "--return=out",
-                           "--shell", "echo edit >%s; touch out" % path)
+                client.zkq(
+                    command,
+                    *["-w"] * (command == "submit"),
+                    "--send=src",
+                    "--send=" + other.path("header"),
+                    "--return=out",
+                    "--shell",
+                    "echo edit >%s; touch out" % path
+                )
                 client.zkq("get", "last")
                 self.assertLess(os.stat(client.path("out")).st_mtime_ns, os.stat(path).st_mtime_ns)
 
@@ -549,8 +712,10 @@ stages:
 
     def test_kept_stage_does_not_restore_a_removed_file(self):
         client = self.new_client("in/a", "in/b")
-        client.write("p.yaml", "send: in\nstages:\n  a: {shell: touch app, return: .}\n"
-                               "  b: {receive: a, shell: test ! -e in/b}\n")
+        client.write(
+            "p.yaml",
+            "send: in\nstages:\n  a: {shell: touch app, return: .}\n" "  b: {receive: a, shell: test ! -e in/b}\n",
+        )
         client.zkq("run", "p.yaml", code=1)
         os.unlink(client.path("in/b"))
         self.assertIn("would pass on in/b", client.zkq("retry", "--reread", "--keep-results", "last", code=1).stderr)
@@ -558,8 +723,9 @@ stages:
 
     def test_regenerated_file_is_not_taken_for_the_local_one(self):
         client = self.new_client("out/a")
-        task = client.zkq("submit", "-w", "--send=.", "--return=out",
-                          "--shell", "cp -a out new; sleep 0.02; cp -a new/a out").stdout.strip()
+        task = client.zkq(
+            "submit", "-w", "--send=.", "--return=out", "--shell", "cp -a out new; sleep 0.02; cp -a new/a out"
+        ).stdout.strip()
         client.write("out/a", "another result")
         self.assertIn("another version", client.zkq("run", "--send=.", "--receive", task, "true", code=125).stderr)
         self.assertIn("out/a differs", client.zkq("get", "--force", task, code=1).stderr)
@@ -573,8 +739,15 @@ stages:
                 client.zkq("run" if fetches else "submit", "--send=.", "--return=.", "--shell", "printf 1 >>f")
                 if edits:
                     client.write("f", "edited")
-                client.zkq("run", *["--send=."] * sends, "--receive=last", "--return=.",
-                           "--shell", "printf 2 >>f" if appends else "true", code=125 if edits else 0)
+                client.zkq(
+                    "run",
+                    *["--send=."] * sends,
+                    "--receive=last",
+                    "--return=.",
+                    "--shell",
+                    "printf 2 >>f" if appends else "true",
+                    code=125 if edits else 0
+                )
                 self.assertEqual(client.read("f"), "edited" if edits else "f" * exists + "1" + "2" * appends)
 
     def test_output_that_was_up_to_date_is_not_left_out(self):
@@ -594,7 +767,9 @@ stages:
                 client = self.new_client("out/f")
                 wanted = {actions[first], actions[second]} - {None}
                 script = "if [ {} = 1 ]; then %s; else %s; fi" % (first, second)
-                client.zkq("run", "--array=1-2", "--send=.", "--return=out", "--shell", script, code=125 * (len(wanted) > 1))
+                client.zkq(
+                    "run", "--array=1-2", "--send=.", "--return=out", "--shell", script, code=125 * (len(wanted) > 1)
+                )
                 self.assertIn(read_files(client.directory).get("out/f", ""), wanted)
 
     def test_retry_does_not_mix_versions_of_a_source(self):
@@ -603,8 +778,9 @@ stages:
         for option in "--receive", "--receive-each":
             client.write("in", "old\nbad\n")
             source = client.zkq("submit", "-w", "p.yaml").stdout.strip()
-            job = client.zkq("submit", "-w", "--array=1-2", option, source, "--return=o{}",
-                             "--shell", "grep -v bad d{} >o{}", code=1).stdout.strip()
+            job = client.zkq(
+                "submit", "-w", "--array=1-2", option, source, "--return=o{}", "--shell", "grep -v bad d{} >o{}", code=1
+            ).stdout.strip()
             client.write("in", "new\nbad\n")
             source = client.zkq("retry", "-w", "--from=a", source).stdout.strip()
             self.assertIn("--keep-results", client.zkq("retry", job, code=1).stderr)

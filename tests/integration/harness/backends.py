@@ -14,11 +14,11 @@ import urllib.parse
 import uuid
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from harness.zkserver import wait_until
 
-BUCKET = os.environ.get("ZKQ_TEST_BUCKET")      # its URL
+BUCKET = os.environ.get("ZKQ_TEST_BUCKET")  # its URL
 
 
 class Directory:
@@ -27,8 +27,11 @@ class Directory:
 
     def names(self):
         """Returns the objects of all queues."""
-        return of_queues(os.path.relpath(os.path.join(parent, name), self.path)
-                         for parent, _, names in os.walk(self.path) for name in names)
+        return of_queues(
+            os.path.relpath(os.path.join(parent, name), self.path)
+            for parent, _, names in os.walk(self.path)
+            for name in names
+        )
 
     def read(self, name):
         with open(os.path.join(self.path, name), "rb") as file:
@@ -57,7 +60,9 @@ class Bucket:
 
     def names(self):
         keys, after = [], ""
-        while page := re.findall("<Key>(.*?)</Key>", s3("%s?list-type=2&prefix=%s%%2F%s" % (BUCKET, self.prefix, after)).decode()):
+        while page := re.findall(
+            "<Key>(.*?)</Key>", s3("%s?list-type=2&prefix=%s%%2F%s" % (BUCKET, self.prefix, after)).decode()
+        ):
             keys += page
             after = "&start-after=" + urllib.parse.quote(page[-1], safe="")
         return of_queues(key.partition("/")[2] for key in keys if not key.endswith("/"))
@@ -80,9 +85,22 @@ def of_queues(names):
 
 
 def s3(url, *options, data=b""):
-    return subprocess.run(["curl", "-fsS", "-m60", "--aws-sigv4", "aws:amz:us-east-1:s3", "-Hx-amz-content-sha256: UNSIGNED-PAYLOAD",
-                           "-u%(AWS_ACCESS_KEY_ID)s:%(AWS_SECRET_ACCESS_KEY)s" % os.environ, *options, url],
-                          input=data, capture_output=True, check=True).stdout
+    return subprocess.run(
+        [
+            "curl",
+            "-fsS",
+            "-m60",
+            "--aws-sigv4",
+            "aws:amz:us-east-1:s3",
+            "-Hx-amz-content-sha256: UNSIGNED-PAYLOAD",
+            "-u%(AWS_ACCESS_KEY_ID)s:%(AWS_SECRET_ACCESS_KEY)s" % os.environ,
+            *options,
+            url,
+        ],
+        input=data,
+        capture_output=True,
+        check=True,
+    ).stdout
 
 
 def try_put(url, *options):
@@ -94,26 +112,52 @@ def try_put(url, *options):
 
 def run_with_server(weed, *command):
     os.environ.update(AWS_ACCESS_KEY_ID="test", AWS_SECRET_ACCESS_KEY=uuid.uuid4().hex, no_proxy="127.0.0.1")
-    identity = {"name": "test", "actions": ["Admin"],
-                "credentials": [{"accessKey": "test", "secretKey": os.environ["AWS_SECRET_ACCESS_KEY"]}]}
-    sockets = {"%s.%s" % (part, kind): socket.create_server(("127.0.0.1", 0))
-               for part in ("master", "volume", "filer", "s3") for kind in ("port", "port.grpc")}
+    identity = {
+        "name": "test",
+        "actions": ["Admin"],
+        "credentials": [{"accessKey": "test", "secretKey": os.environ["AWS_SECRET_ACCESS_KEY"]}],
+    }
+    sockets = {
+        "%s.%s" % (part, kind): socket.create_server(("127.0.0.1", 0))
+        for part in ("master", "volume", "filer", "s3")
+        for kind in ("port", "port.grpc")
+    }
     ports = {name: one.getsockname()[1] for name, one in sockets.items()}
     for one in sockets.values():
         one.close()
-    with tempfile.TemporaryDirectory(prefix="zkq-s3-") as directory, open(directory + "/log", "w+", encoding="utf-8") as log:
+    with tempfile.TemporaryDirectory(prefix="zkq-s3-") as directory, open(
+        directory + "/log", "w+", encoding="utf-8"
+    ) as log:
         with open(directory + "/s3.json", "w", encoding="ascii") as file:
             json.dump({"identities": [identity]}, file)
         # By default, the first write creates seven volumes, which blocks the second write for 20 s on a new server.
         os.environ["WEED_MASTER_VOLUME_GROWTH_COPY_1"] = "1"
         server = subprocess.Popen(
-            [os.path.abspath(weed), "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=.", "-s3", "-s3.config=s3.json",
-             "-s3.port.iceberg=0", "-master.telemetry=false", "-volume.max=100", *("-%s=%d" % item for item in ports.items())],
-            cwd=directory, stdout=log, stderr=log)
+            [
+                os.path.abspath(weed),
+                "server",
+                "-ip=127.0.0.1",
+                "-ip.bind=127.0.0.1",
+                "-dir=.",
+                "-s3",
+                "-s3.config=s3.json",
+                "-s3.port.iceberg=0",
+                "-master.telemetry=false",
+                "-volume.max=100",
+                *("-%s=%d" % item for item in ports.items()),
+            ],
+            cwd=directory,
+            stdout=log,
+            stderr=log,
+        )
         try:
             url = "http://127.0.0.1:%d/zkq" % ports["s3.port"]
             wait_until(lambda: try_put(url), 120, "the S3 server has created the bucket")
-            wait_until(lambda: all(try_put(url + name, "--json", "{}") for name in ("/1", "/2")), 120, "the S3 server accepts objects")
+            wait_until(
+                lambda: all(try_put(url + name, "--json", "{}") for name in ("/1", "/2")),
+                120,
+                "the S3 server accepts objects",
+            )
             return subprocess.call(command, env=dict(os.environ, ZKQ_TEST_BUCKET=url))
         except TimeoutError:
             log.seek(0)

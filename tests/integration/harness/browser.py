@@ -18,12 +18,23 @@ except ImportError:
     webdriver = Keys = None
 
 # The last rule makes every host name invalid, so that not even a defective page can reach the network.
-FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-         "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server", "--lang=en-US",
-         "--disable-extensions", "--disable-software-rasterizer",
-         # Preparing these parts of the user interface takes almost half of the CPU time of a start.
-         "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,SpareRendererForSitePerProcess",
-         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+FLAGS = [
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-dev-shm-usage",
+    "--no-proxy-server",
+    "--lang=en-US",
+    "--disable-extensions",
+    "--disable-software-rasterizer",
+    # Preparing these parts of the user interface takes almost half of the CPU time of a start.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,SpareRendererForSitePerProcess",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
 # wait_until() extends this for a busy machine.
 TIMEOUT_S = 25
 
@@ -113,7 +124,7 @@ class Browser:
         self.resize(*self.size)
         if self.record_network:
             self.inject(RECORD_STREAM)
-            self.driver.get_log("performance")      # discard the events of the start page
+            self.driver.get_log("performance")  # discard the events of the start page
         return self
 
     def __exit__(self, kind, value, trace):
@@ -121,7 +132,10 @@ class Browser:
             if kind is None:
                 self.check_errors()
             elif kind is not unittest.SkipTest:
-                print("---- %s\n%s\n%s" % (self.driver.current_url, self.text()[:3000], self.run("return window.pageErrors")))
+                print(
+                    "---- %s\n%s\n%s"
+                    % (self.driver.current_url, self.text()[:3000], self.run("return window.pageErrors"))
+                )
         finally:
             self.driver.quit()
             shutil.rmtree(self.profile, ignore_errors=True)
@@ -136,7 +150,9 @@ class Browser:
         self.devtools("Page.addScriptToEvaluateOnNewDocument", source=source)
 
     def resize(self, width, height=900, scale=1):
-        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale, mobile=False)
+        self.devtools(
+            "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale, mobile=False
+        )
 
     def set_theme(self, theme):
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
@@ -147,8 +163,11 @@ class Browser:
         """Opens the link that zkq web prints, and waits for the session. An access key in the link is entered in the
         form."""
         self.origin = link.partition("/#")[0]
-        self.devtools("Browser.grantPermissions", origin=self.origin,
-                      permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
+        self.devtools(
+            "Browser.grantPermissions",
+            origin=self.origin,
+            permissions=["clipboardReadWrite", "clipboardSanitizedWrite"],
+        )
         key = urllib.parse.unquote(link.partition("#key=")[2])
         self.driver.get("about:blank")
         self.devtools("Storage.clearDataForOrigin", origin=self.origin, storageTypes="local_storage")
@@ -197,8 +216,11 @@ class Browser:
 
     def rows(self, selector):
         """Returns the body of the table in the matching element, as lists of the cells' texts."""
-        return self.run("return [...document.querySelectorAll(arguments[0] + ' tbody tr')]"
-                        ".map(row => [...row.cells].map(cell => cell.textContent))", selector)
+        return self.run(
+            "return [...document.querySelectorAll(arguments[0] + ' tbody tr')]"
+            ".map(row => [...row.cells].map(cell => cell.textContent))",
+            selector,
+        )
 
     def clipboard(self):
         return self.run("return navigator.clipboard.readText()")
@@ -209,8 +231,10 @@ class Browser:
         for width in widths:
             self.resize(width)
             self.settle()
-            problems += ["%s at %d px: %s" % (self.driver.current_url.removeprefix(self.origin), width, problem)
-                         for problem in self.run(FIND_LAYOUT_PROBLEMS)[:3]]
+            problems += [
+                "%s at %d px: %s" % (self.driver.current_url.removeprefix(self.origin), width, problem)
+                for problem in self.run(FIND_LAYOUT_PROBLEMS)[:3]
+            ]
         self.resize(*self.size)
         return problems
 
@@ -218,14 +242,17 @@ class Browser:
         polls = itertools.count(1)
 
         def checked():
-            if next(polls) % 10 == 0:   # an error may be the reason why the condition never holds
+            if next(polls) % 10 == 0:  # an error may be the reason why the condition never holds
                 self.check_errors()
             return condition()
+
         return wait_until(checked, seconds, what)
 
     def wait_for_text(self, *texts, selector="body"):
-        self.wait(lambda: (shown := self.text(selector)) and all(text in shown for text in texts),
-                  "%s shows %r" % (selector, texts))
+        self.wait(
+            lambda: (shown := self.text(selector)) and all(text in shown for text in texts),
+            "%s shows %r" % (selector, texts),
+        )
 
     def network_events(self, method):
         """Returns the parameters of all DevTools events of this name so far, such as Network.requestWillBeSent.

@@ -11,7 +11,9 @@ import re
 from harness.txnlog import CHECK, CREATE, DELETE, Op, Record
 
 ONE = re.compile(r"^([0-9]+):([a-z0-9][a-z0-9_-]{0,31}):([0-9]+):([^:]+):f?([0-9]+):([0-9a-f]{32})$")
-MANY = re.compile(r"^([0-9]+)-([0-9]+):([a-z0-9][a-z0-9_-]{0,31}:[0-9]+):([^:]+[x_])([0-9]+)-([0-9]{10}):f?1:([0-9a-f]{32})$")
+MANY = re.compile(
+    r"^([0-9]+)-([0-9]+):([a-z0-9][a-z0-9_-]{0,31}:[0-9]+):([^:]+[x_])([0-9]+)-([0-9]{10}):f?1:([0-9a-f]{32})$"
+)
 TOGETHER_MAX = 250
 
 
@@ -23,8 +25,11 @@ def each(name):
     count = int(many[2]) - int(many[1]) + 1
     if not 2 <= count <= TOGETHER_MAX:
         return []
-    return ["%d:%s:%s%d-%010d:1:%032x" % (int(many[1]) + i, many[3], many[4], int(many[5]) + i, int(many[6]) + i, int(many[7], 16) + i)
-            for i in range(count)]
+    return [
+        "%d:%s:%s%d-%010d:1:%032x"
+        % (int(many[1]) + i, many[3], many[4], int(many[5]) + i, int(many[6]) + i, int(many[7], 16) + i)
+        for i in range(count)
+    ]
 
 
 def task_path(root, claim):
@@ -54,7 +59,7 @@ class Apart:
 
     def __init__(self, root):
         self.root = root
-        self.held = {}      # path of a znode of many: {path of a live task: path of its claim}
+        self.held = {}  # path of a znode of many: {path of a live task: path of its claim}
 
     def is_claim(self, path):
         return path.startswith(self.root + "/assign/") and path.count("/") == self.root.count("/") + 3
@@ -70,7 +75,7 @@ class Apart:
             return record
         by_leader = record.ops[0].path.startswith(self.root + "/candidates/")
         ended = {op.path for op in record.ops if op.kind == DELETE}
-        moved = set()       # claims that may go on in another znode: a worker's hand can do no more
+        moved = set()  # claims that may go on in another znode: a worker's hand can do no more
         for op in record.ops if not by_leader else ():
             if op.kind == DELETE and op.path in many:
                 moved.update(self.paths(op.path).values())
@@ -92,7 +97,9 @@ class Apart:
     def leave(self, op, ended, go_on):
         """What the check or the end of a znode means for its claims."""
         held = self.held.get(op.path, {})
-        gone = {task: claim for task, claim in held.items() if task in ended or (op.kind == DELETE and claim not in go_on)}
+        gone = {
+            task: claim for task, claim in held.items() if task in ended or (op.kind == DELETE and claim not in go_on)
+        }
         if op.kind == DELETE:
             self.held.pop(op.path, None)
         else:
@@ -104,6 +111,9 @@ class Apart:
         """What a new znode claims: what is new, and what went on."""
         paths = self.paths(op.path)
         if MANY.match(op.path.rpartition("/")[2]):
-            self.held[op.path] = {task: claim for task, claim in paths.items()
-                                  if claim not in moved or (claim in before and task not in ended)}
+            self.held[op.path] = {
+                task: claim
+                for task, claim in paths.items()
+                if claim not in moved or (claim in before and task not in ended)
+            }
         return [Op(CREATE, claim, op.data, op.version) for claim in paths.values() if claim not in moved]

@@ -44,11 +44,11 @@ def encode(record):
 
 def class_hash(record):
     """See src/codec/hash.c."""
-    value = 0xcbf29ce484222325
+    value = 0xCBF29CE484222325
     for byte in encode(record):
-        value = (value ^ byte) * 0x100000001b3 % 2 ** 64
-    for shift, factor in ((30, 0xbf58476d1ce4e5b9), (27, 0x94d049bb133111eb), (31, 1)):
-        value = (value ^ value >> shift) * factor % 2 ** 64
+        value = (value ^ byte) * 0x100000001B3 % 2**64
+    for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1)):
+        value = (value ^ value >> shift) * factor % 2**64
     return "%016x" % value
 
 
@@ -61,9 +61,13 @@ def signed(task_id, task, key=SIGNING_KEY):
 
 def with_labels(znodes):
     """Returns the znodes together with the labels that the results among them need."""
-    labels = {"%s.%s" % (path, record["state"]): b"" for path, record in znodes.items()
-              if "/done/" in path and isinstance(record, dict)
-              and record.get("state") in ("failed", "timeout", "lost", "expired", "skipped")}
+    labels = {
+        "%s.%s" % (path, record["state"]): b""
+        for path, record in znodes.items()
+        if "/done/" in path
+        and isinstance(record, dict)
+        and record.get("state") in ("failed", "timeout", "lost", "expired", "skipped")
+    }
     return {**znodes, **labels}
 
 
@@ -71,26 +75,79 @@ def worker_znodes(name, slots=4, live=True, report=None, **record):
     parent = "/zkq/assign/%s.aaaaaaaa" % name
     process = {"host": "node07", "boot": "b/1/2", "pid": 7, "start": 1, "r": 1, "slots": slots}
     load = {"load1": 1.5, "mem_total_bytes": 1000, "mem_free_bytes": 390, "disk_free_bytes": 5 << 30}
-    znodes = {parent: {**process, "lost_after": 30.0, "low": 0, "done": [], "returned": {"total": 0, "last": []},
-                       "in_use": 0, "prefetch": 0, "draining": False, "load": load, "at": now(), **(report or {})}}
+    znodes = {
+        parent: {
+            **process,
+            "lost_after": 30.0,
+            "low": 0,
+            "done": [],
+            "returned": {"total": 0, "last": []},
+            "in_use": 0,
+            "prefetch": 0,
+            "draining": False,
+            "load": load,
+            "at": now(),
+            **(report or {}),
+        }
+    }
     if live:
         znodes[parent + "/live-1"] = b""
-        znodes["/zkq/workers/" + name] = {"v": 2, "inc": "aaaaaaaa", **process, "resources": {}, "labels": {},
-                                          "queues": ["default"], "log": "127.0.0.1:1", "version": "1.0", "at": PAST,
-                                          **record}
+        znodes["/zkq/workers/" + name] = {
+            "v": 2,
+            "inc": "aaaaaaaa",
+            **process,
+            "resources": {},
+            "labels": {},
+            "queues": ["default"],
+            "log": "127.0.0.1:1",
+            "version": "1.0",
+            "at": PAST,
+            **record,
+        }
     return znodes
 
 
 def schedule_znodes(name, times, argv, cursor=None, task=None, **record):
-    record = {"times": times, **BERLIN, "overlap": "skip", "catch_up": "last", **record, "by": "anna@desk", "at": PAST,
-              "task": {"v": 1, "argv": argv, "name": name, "kill_grace": 30.0, "priority": 5, **(task or {})}}
+    record = {
+        "times": times,
+        **BERLIN,
+        "overlap": "skip",
+        "catch_up": "last",
+        **record,
+        "by": "anna@desk",
+        "at": PAST,
+        "task": {"v": 1, "argv": argv, "name": name, "kill_grace": 30.0, "priority": 5, **(task or {})},
+    }
     path = "%s/schedules/%s" % (QUEUE, name)
-    return {path: record, QUEUE + "/cursors/" + name: {"at": now(), "times": times, "zone": record["zone"], "created": 0,
-                                                       "skipped": 0, "missed": 0, **(cursor or {})}}
+    return {
+        path: record,
+        QUEUE
+        + "/cursors/"
+        + name: {
+            "at": now(),
+            "times": times,
+            "zone": record["zone"],
+            "created": 0,
+            "skipped": 0,
+            "missed": 0,
+            **(cursor or {}),
+        },
+    }
 
 
-def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, task=None, needs=None, result=None,
-                recent=False, pause=b"", more=None):
+def tree_znodes(
+    tasks=TASKS,
+    leaders=0,
+    workers=True,
+    lost=False,
+    queue=None,
+    task=None,
+    needs=None,
+    result=None,
+    recent=False,
+    pause=b"",
+    more=None,
+):
     """Returns a dictionary of paths and records.
 
     leaders: number of candidates. workers: include w1, which has the running tasks. lost: a lost worker w2 has them.
@@ -102,22 +159,41 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     segments = sorted({int(row[0].split(".")[1]) for row in rows} | {1})
     needs = {**PLAIN_CLASS, **(needs or {})}
     znodes = {"/zkq": {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
-    znodes.update(("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster store workers".split())
-    znodes.update(("%s/%s" % (QUEUE, name), b"")
-                  for name in "cursors hooks inbox keys logkeys moved requests schedules storekeys".split())
-    znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "retry")
-                  for segment in segments)
+    znodes.update(
+        ("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster store workers".split()
+    )
+    znodes.update(
+        ("%s/%s" % (QUEUE, name), b"")
+        for name in "cursors hooks inbox keys logkeys moved requests schedules storekeys".split()
+    )
+    znodes.update(
+        ("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "retry") for segment in segments
+    )
     znodes[QUEUE + "/pause"] = pause
     znodes[QUEUE + "/signing-key"] = SIGNING_KEY
-    znodes.update({QUEUE: queue or {}, QUEUE + "/tasks": {"v": 2, "tail": segments[-1]},
-                   QUEUE + "/classes/" + class_hash(needs): needs})
+    znodes.update(
+        {
+            QUEUE: queue or {},
+            QUEUE + "/tasks": {"v": 2, "tail": segments[-1]},
+            QUEUE + "/classes/" + class_hash(needs): needs,
+        }
+    )
     for number in range(leaders):
         znodes["/zkq/candidates/%032x-n_%010d" % (number, number)] = {
-            "name": "d%d" % (number + 1), "host": "host\x1b1", "boot": "b/1/2", "pid": 8, "start": 1, "at": now(),
-            "ready": number == 0}
+            "name": "d%d" % (number + 1),
+            "host": "host\x1b1",
+            "boot": "b/1/2",
+            "pid": 8,
+            "start": 1,
+            "at": now(),
+            "ready": number == 0,
+        }
     if workers:
-        znodes.update(worker_znodes("w1", resources={"gpu": 2, "mem": 12 << 30}, labels={"ssd": "", "zone": "eu"},
-                                    report={"in_use": 1}))
+        znodes.update(
+            worker_znodes(
+                "w1", resources={"gpu": 2, "mem": 12 << 30}, labels={"ssd": "", "zone": "eu"}, report={"in_use": 1}
+            )
+        )
     if lost:
         znodes.update(worker_znodes("w2", live=False))
     for number, (task_id, name, state, code, signal, reason, tail) in enumerate(rows, 1):
@@ -130,12 +206,27 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
                 claim = "%d:default:%s:%s:1:%016x%016x" % (number, segment, znode, 1, number)
                 znodes["/zkq/assign/%s.aaaaaaaa/%s" % ("w2" if lost else "w1", claim)] = b""
             continue
-        record = {"id": task_id, "name": name, "state": state, "exit": int(code) if code else None,
-                  "signal": int(signal) if signal else None, "reason": reason or None, "attempt": 1, "worker": "w1",
-                  "started": "2026-11-20T07:11:08.000Z", "run_seconds": 1.5, "cpu_seconds": 0.25,
-                  "ended": (now() if recent else "2026-11-20T07:11:09.000Z")[:-4] + "%03dZ" % (number % 1000),
-                  "max_rss_bytes": 3250000, "stdout_bytes": len(tail.encode()), "stderr_bytes": 0, "dropped_bytes": 0,
-                  "log_complete": True, "tail": tail or None, **(result or {})}
+        record = {
+            "id": task_id,
+            "name": name,
+            "state": state,
+            "exit": int(code) if code else None,
+            "signal": int(signal) if signal else None,
+            "reason": reason or None,
+            "attempt": 1,
+            "worker": "w1",
+            "started": "2026-11-20T07:11:08.000Z",
+            "run_seconds": 1.5,
+            "cpu_seconds": 0.25,
+            "ended": (now() if recent else "2026-11-20T07:11:09.000Z")[:-4] + "%03dZ" % (number % 1000),
+            "max_rss_bytes": 3250000,
+            "stdout_bytes": len(tail.encode()),
+            "stderr_bytes": 0,
+            "dropped_bytes": 0,
+            "log_complete": True,
+            "tail": tail or None,
+            **(result or {}),
+        }
         record["at"] = record["ended"]
         record.setdefault("submitted", PAST)
         if state != "done":
@@ -154,13 +245,14 @@ class Tree:
 
     locked: paths whose subtrees only another key may access. started: the claims are marked as started.
     """
+
     has_daemons = False
 
     def __init__(self, cluster, locked=(), root="/zkq", started=False, **content):
         self.client = cluster.client
         self.chroot = self.client.create("/cli-", sequence=True)
         self.hosts = cluster.ensemble.connect_string + self.chroot
-        znodes = {root + path[len("/zkq"):]: record for path, record in tree_znodes(**content).items()}
+        znodes = {root + path[len("/zkq") :]: record for path, record in tree_znodes(**content).items()}
         self.tokens = {token for path in znodes for token in re.findall("[a-z0-9]{12}", path)}
         transaction, created = self.client.transaction(), {"/"}
 
@@ -168,8 +260,13 @@ class Tree:
             if path not in created:
                 create(os.path.dirname(path))
                 created.add(path)
-                transaction.create(self.chroot + path, encode(znodes.get(path, b"")), OPEN_ACL_UNSAFE,
-                                   ephemeral=bool(re.search(r"/live-1$|^/zkq/(candidates|workers)/", path)))
+                transaction.create(
+                    self.chroot + path,
+                    encode(znodes.get(path, b"")),
+                    OPEN_ACL_UNSAFE,
+                    ephemeral=bool(re.search(r"/live-1$|^/zkq/(candidates|workers)/", path)),
+                )
+
         for path in znodes:
             create(path)
             if started and ":default:" in path:
@@ -186,9 +283,12 @@ class Tree:
     def new_tokens(self):
         """Returns the tokens of the live tasks that commands have added, in the order of their creation."""
         tasks = self.chroot + QUEUE + "/tasks/"
-        found = [(int(segment), name[-10:], name[:-11].rpartition(".")[2])
-                 for segment in self.client.get_children(tasks[:-1])
-                 for name in self.client.get_children(tasks + segment) if name[0].isdigit()]
+        found = [
+            (int(segment), name[-10:], name[:-11].rpartition(".")[2])
+            for segment in self.client.get_children(tasks[:-1])
+            for name in self.client.get_children(tasks + segment)
+            if name[0].isdigit()
+        ]
         return [token for _, _, token in sorted(found) if token not in self.tokens]
 
 
@@ -199,4 +299,5 @@ def rename_tasks(done, tokens):
     def rename(text):
         text = ID.sub(lambda match: b"default.1." + names[match[1]] if match[1] in names else match[0], text)
         return re.sub(rb"(?<=token )\w+", lambda match: names.get(match[0], match[0]), text)
+
     done.stdout, done.stderr = rename(done.stdout), rename(done.stderr)

@@ -28,7 +28,9 @@ def with_short_timeout(run, is_conclusive):
 def succeeds(*command, env=None):
     """Returns whether a command exists and exits with status 0."""
     try:
-        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, env=env, check=False).returncode == 0
+        return (
+            subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, env=env, check=False).returncode == 0
+        )
     except OSError:
         return False
 

@@ -7,7 +7,7 @@ import unittest
 
 from harness.conditions import succeeds
 
-SIZE = 320 << 20    # of a sparse file; XFS needs 300 MiB
+SIZE = 320 << 20  # of a sparse file; XFS needs 300 MiB
 
 
 def mount(directory, kind="ext4"):

@@ -2,8 +2,10 @@
 """A task that writes heartbeats, which show whether two of its attempts have overlapped."""
 import itertools
 
-BEAT = ('while :; do read up rest < /proc/uptime; echo "$ZKQ_FENCE" "$ZKQ_WORKER" "$up" >> "$1"; '
-        '[ -e "$1.go" ] && exit 0; sleep 0.02; done')
+BEAT = (
+    'while :; do read up rest < /proc/uptime; echo "$ZKQ_FENCE" "$ZKQ_WORKER" "$up" >> "$1"; '
+    '[ -e "$1.go" ] && exit 0; sleep 0.02; done'
+)
 PAUSE_LOST_AFTER_S = 20
 
 

@@ -66,8 +66,12 @@ class Web(stories.Daemon):
     def __init__(self, cluster, *options, port=0, context=None):
         if not schema.jsonschema:
             raise unittest.SkipTest("python3-jsonschema is missing")
-        super().__init__("web", cluster.program("zkq-web") + ["--http-address=127.0.0.1:%d" % port, *options],
-                         dict(cluster.environment, XDG_STATE_HOME=cluster.folder), cluster.folder)
+        super().__init__(
+            "web",
+            cluster.program("zkq-web") + ["--http-address=127.0.0.1:%d" % port, *options],
+            dict(cluster.environment, XDG_STATE_HOME=cluster.folder),
+            cluster.folder,
+        )
         cluster.daemons.append(self)
         link = cluster.wait(lambda: re.search(r"^(https?://\S+)/#key=(\S+)\n", self.log(), re.M), 60, "the link")
         self.port = int(cluster.wait(lambda: re.search(r"listening on \S+:(\d+)", self.log()), 60, "the port")[1])
@@ -76,8 +80,11 @@ class Web(stories.Daemon):
 
     def send(self, verb, path, body=None, token=True, **headers):
         """Returns the connection without waiting for the response. token: a bearer token, or None for none."""
-        connection = (http.client.HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=self.context)
-                      if self.context else http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S))
+        connection = (
+            http.client.HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=self.context)
+            if self.context
+            else http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)
+        )
         if token:
             headers["Authorization"] = "Bearer " + (self.token if token is True else token)
         if body is not None and not isinstance(body, (str, bytes)):
@@ -112,8 +119,24 @@ class Web(stories.Daemon):
         return response
 
     def curl(self, path, *options, text=None):
-        done = subprocess.run(["curl", "-sSN", "--fail-with-body", "--noproxy", "*", "-H", "Authorization: Bearer " + self.token,
-                               *options, self.url + path], input=text, capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(
+            [
+                "curl",
+                "-sSN",
+                "--fail-with-body",
+                "--noproxy",
+                "*",
+                "-H",
+                "Authorization: Bearer " + self.token,
+                *options,
+                self.url + path,
+            ],
+            input=text,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         done.stdout = manpages.drop_heartbeats(done.stdout)
         return done
 
@@ -128,8 +151,11 @@ class Web(stories.Daemon):
 
 def ci_recipes():
     """Returns the documented commands that run a script with curl, beginning with that of zkq-http(7)."""
-    texts = (sample.text for page in ("man/zkq-http.7.md", "man/zkq-cookbook.7.md")
-             for sample in manpages.samples_of(SOURCE + "/" + page)[0])
+    texts = (
+        sample.text
+        for page in ("man/zkq-http.7.md", "man/zkq-cookbook.7.md")
+        for sample in manpages.samples_of(SOURCE + "/" + page)[0]
+    )
     commands = (match[1] for text in texts for match in re.finditer(r"(?ms)^\$ (curl .*?[^\\])$", text))
     return [command for command in commands if "/default/run" in command]
 
@@ -152,7 +178,9 @@ def apply_patch(document, patch):
 
 def events_path(*watches):
     """Each watch is a method and its request."""
-    return "/v1/events?watch=" + urllib.parse.quote(json.dumps([{"method": one[0], "request": one[1]} for one in watches]))
+    return "/v1/events?watch=" + urllib.parse.quote(
+        json.dumps([{"method": one[0], "request": one[1]} for one in watches])
+    )
 
 
 class Events:

@@ -25,8 +25,11 @@ def require_library(test):
 
 
 class Options(ctypes.Structure):
-    _fields_ = [(name, ctypes.c_char_p) for name in ("hosts", "root", "auth", "auth_file", "config", "by")] + \
-        [(name, ctypes.c_int) for name in ("session_timeout_ms", "timeout_ms", "flags")] + [("rest", ctypes.c_void_p * 9)]
+    _fields_ = (
+        [(name, ctypes.c_char_p) for name in ("hosts", "root", "auth", "auth_file", "config", "by")]
+        + [(name, ctypes.c_int) for name in ("session_timeout_ms", "timeout_ms", "flags")]
+        + [("rest", ctypes.c_void_p * 9)]
+    )
 
 
 class Client:
@@ -35,8 +38,14 @@ class Client:
     def __init__(self, test, cluster, root, auth=""):
         self.test, self.handle = test, ctypes.c_void_p()
         self.library = ctypes.CDLL(library_path())
-        options = Options(cluster.environment["ZKQ_ZK"].encode(), root.encode(), auth.encode(), config=b"/dev/null",
-                          by=b"anna@desk", timeout_ms=60000)
+        options = Options(
+            cluster.environment["ZKQ_ZK"].encode(),
+            root.encode(),
+            auth.encode(),
+            config=b"/dev/null",
+            by=b"anna@desk",
+            timeout_ms=60000,
+        )
         test.assertEqual(self.library.zkq_open(ctypes.byref(options), ctypes.byref(self.handle)), 0)
 
     def __enter__(self):
@@ -47,20 +56,21 @@ class Client:
 
     def __call__(self, method, /, error=None, until=None, **request):
         """Returns the reply with its items. until: the call is cancelled when this accepts an item."""
-        if isinstance(until, str):      # a time, for the request
+        if isinstance(until, str):  # a time, for the request
             request["until"], until = until, None
         items, replies, call = [], [], ctypes.c_void_p()
         on_item = OnItem(lambda _, text: items.append(json.loads(text)))
         on_reply = OnReply(lambda _, code, text: replies.append(json.loads(text)))
-        self.library.zkq_call(self.handle, method.encode(), json.dumps(request).encode(), on_item, on_reply, None,
-                              ctypes.byref(call))
+        self.library.zkq_call(
+            self.handle, method.encode(), json.dumps(request).encode(), on_item, on_reply, None, ctypes.byref(call)
+        )
         while not replies:
             if until and items and until(items[-1]):
                 self.library.zkq_call_cancel(call)
             timeout = self.library.zkq_timeout(self.handle)
             select.select([self.library.zkq_fd(self.handle)], [], [], None if timeout < 0 else timeout / 1000)
             self.library.zkq_dispatch(self.handle)
-        reply, = replies
+        (reply,) = replies
         self.test.assertEqual(reply.get("error", {}).get("code"), "Cancelled" if until else error, (method, reply))
         self.test.problems += schema.problems(method, "request", request)
         self.test.problems += schema.problems(method, "error" if "error" in reply else "reply", reply)

@@ -5,35 +5,38 @@ import re
 
 from harness import stories
 
-OTHER = "new1,new2,new3"        # an empty ensemble
+OTHER = "new1,new2,new3"  # an empty ensemble
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
-COOKBOOK, GUIDE = "zkq-cookbook.7.md", "zkq-pipelines.7.md"     # manuals/test_cookbook.py runs these pages
+COOKBOOK, GUIDE = "zkq-cookbook.7.md", "zkq-pipelines.7.md"  # manuals/test_cookbook.py runs these pages
 TUTORIAL = "zkq-tutorial.7.md"  # manuals/test_tutorial.py runs this one
 
 # What may differ between sample and output; the order is that of trial.
-PATTERNS = [(re.compile(found), meant) for found, meant in (
-    (r"\d{4}-\d\d-\d\dT[\d:.]+Z", r"\d{4}-\d\d-\d\dT[\d:.]+Z"),
-    (r"\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun) (?=\d{4}-)", r"\w{3} "),
-    (r"\bin Europe/Berlin\b", r"in \w+(/\w+)*"),
-    (r"\d{4}-\d\d-\d\d( \d\d:\d\d(:\d\d)?Z?)?", r"\d{4}-\d\d-\d\d( \d\d:\d\d(:\d\d)?Z?)?"),
-    (r"\d\d?:\d\d(:\d\d)?\b", r"\d+:\d\d(:\d\d)?"),
-    (r"\b[0-9a-f]{32}\b", r"[0-9a-f]{32}"),
-    (r"\b0x[0-9a-f]+", r"0x[0-9a-f]+"),
-    (r'"\w*(seconds|bytes|pid|zxid)":"?[\d.]+"?', r'"\w+":"?[\d.]+"?'),
-    (r"\bpid \d+", r"pid \d+"),
-    (r"\b\d+ znodes", r"\d+ znodes"),
-    (r"\b(\d+(\.\d+)? ?(ms|s|m|h|d)\b ?)+(?= |$|\W)", r"(\d+(\.\d+)? ?(ms|s|m|h|d)\b ?)+"),
-    (r"\b\d+(\.\d+)? [kMG]i?B\b", r"\d+(\.\d+)? ([kMG]i?)?B"),
-    (r"\b\d+ ?%", r"\d+ ?%"),
-    (r"\b\d+(?=( \w+)?/s\b)", r"\d+"),
-    (r"\b\d+\.(\d|\d{3})\b", r"\d+\.\d+"),
-    (r"\b(zk\d|\d+\.\d+\.\d+\.\d+):\d+", r"[\w.]+:\d+"),
-    (r"\b\w+@\w+\b", r"\S+@[\w.-]+"),
-    (r"\bhost\d\b", r"[\w.-]+"),
-    (r" +", r" +"),
-    (r"(?m)(?<![^\n])\.\.\.$", r"[\s\S]*"),
-    (r"\.\.\.", r"[^\n]*"),
-)]
+PATTERNS = [
+    (re.compile(found), meant)
+    for found, meant in (
+        (r"\d{4}-\d\d-\d\dT[\d:.]+Z", r"\d{4}-\d\d-\d\dT[\d:.]+Z"),
+        (r"\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun) (?=\d{4}-)", r"\w{3} "),
+        (r"\bin Europe/Berlin\b", r"in \w+(/\w+)*"),
+        (r"\d{4}-\d\d-\d\d( \d\d:\d\d(:\d\d)?Z?)?", r"\d{4}-\d\d-\d\d( \d\d:\d\d(:\d\d)?Z?)?"),
+        (r"\d\d?:\d\d(:\d\d)?\b", r"\d+:\d\d(:\d\d)?"),
+        (r"\b[0-9a-f]{32}\b", r"[0-9a-f]{32}"),
+        (r"\b0x[0-9a-f]+", r"0x[0-9a-f]+"),
+        (r'"\w*(seconds|bytes|pid|zxid)":"?[\d.]+"?', r'"\w+":"?[\d.]+"?'),
+        (r"\bpid \d+", r"pid \d+"),
+        (r"\b\d+ znodes", r"\d+ znodes"),
+        (r"\b(\d+(\.\d+)? ?(ms|s|m|h|d)\b ?)+(?= |$|\W)", r"(\d+(\.\d+)? ?(ms|s|m|h|d)\b ?)+"),
+        (r"\b\d+(\.\d+)? [kMG]i?B\b", r"\d+(\.\d+)? ([kMG]i?)?B"),
+        (r"\b\d+ ?%", r"\d+ ?%"),
+        (r"\b\d+(?=( \w+)?/s\b)", r"\d+"),
+        (r"\b\d+\.(\d|\d{3})\b", r"\d+\.\d+"),
+        (r"\b(zk\d|\d+\.\d+\.\d+\.\d+):\d+", r"[\w.]+:\d+"),
+        (r"\b\w+@\w+\b", r"\S+@[\w.-]+"),
+        (r"\bhost\d\b", r"[\w.-]+"),
+        (r" +", r" +"),
+        (r"(?m)(?<![^\n])\.\.\.$", r"[\s\S]*"),
+        (r"\.\.\.", r"[^\n]*"),
+    )
+]
 ID = r"[a-z0-9][a-z0-9_-]*\.\d+\.[a-z0-9]{12,16}"
 # Random names that later commands repeat: of a task, an inbox entry, a dispatcher's znode and a worker's znode.
 NAME_FORMS = [ID, r"t-\d{10}", r"[0-9a-f]{32}-n_\d{10}", r"node\d\d\.[a-z0-9]{8}"]
@@ -49,9 +52,17 @@ class Sample:
 
     def kind(self):
         first = self.text.split("\n")[0]
-        for pattern, kind in ((r"\$ ", "session"), (r'\{"(argv|noop|v)"', "tasks"), (r"(addauth|create|get|ls|set|delete) ", "cli"),
-                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"), ("name:", "pipeline"), ("queue:", "schedules"),
-                              (r"(sudo )?zkq\b", "commands"), ("import zkq$", "python")):
+        for pattern, kind in (
+            (r"\$ ", "session"),
+            (r'\{"(argv|noop|v)"', "tasks"),
+            (r"(addauth|create|get|ls|set|delete) ", "cli"),
+            (r"\[[\w ]+\]$", "conf"),
+            (r"(groups|scrape_configs):", "prometheus"),
+            ("name:", "pipeline"),
+            ("queue:", "schedules"),
+            (r"(sudo )?zkq\b", "commands"),
+            ("import zkq$", "python"),
+        ):
             if "#include" in self.text:
                 return "program"
             if re.match(pattern, first):
@@ -61,11 +72,13 @@ class Sample:
 
 def plain(text):
     """Text of a display without mdoc's escapes."""
+
     def character(match):
         known = {"(dq": '"', "e": "\\", "&": "", "-": "-", "(aq": "'", "(ga": "`", "(ti": "~", "(ha": "^"}
         if match[1] not in known:
             raise AssertionError("unknown escape \\%s" % match[1])
         return known[match[1]]
+
     return re.sub(r"\\(\(..|.)", character, text)
 
 
@@ -78,7 +91,7 @@ def samples_of(path):
     """All samples of a page, and how many of these are in its EXAMPLES."""
     page, found, examples, block, section = page_name(path), [], 0, None, ""
     fence = path.endswith(".md")
-    indent = ""     # of a display in a Markdown list
+    indent = ""  # of a display in a Markdown list
     with open(path, encoding="utf-8") as file:
         for number, line in enumerate(file, 1):
             if fence and block is None:
@@ -139,7 +152,9 @@ class Transcript:
                 at = name.end()
                 continue
             for found, meant in PATTERNS:
-                match = found.match(shown, at) if at == 0 or not (shown[at].isdigit() and shown[at - 1].isalnum()) else None
+                match = (
+                    found.match(shown, at) if at == 0 or not (shown[at].isdigit() and shown[at - 1].isalnum()) else None
+                )
                 if match:
                     parts.append(meant)
                     at = match.end()

@@ -16,7 +16,7 @@ from harness import SOURCE, conditions
 from harness.stories import OPTIONS
 from harness.zkserver import wait_until
 
-SERVERS = "zk1:2181,zk2:2181,zk3:2181"      # of the README
+SERVERS = "zk1:2181,zk2:2181,zk3:2181"  # of the README
 PR_SET_PDEATHSIG = 1
 INSTALL = """set -e
 install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-store /opt/build/zkq-worker
@@ -46,7 +46,7 @@ class Machine:
         self.boot_options = ["--volatile=overlay", "--boot", "systemd.unit=basic.target"]
 
     def __enter__(self):
-        self.before = ""    # what each command line begins with
+        self.before = ""  # what each command line begins with
         self.folder = tempfile.mkdtemp(prefix="zkq-units-")
         self.root = self.folder + "/root"
         os.mkdir(self.root)
@@ -56,23 +56,51 @@ class Machine:
         # Two machines in one control group would meet each other's processes there.
         with open("/proc/mounts", encoding="utf-8") as file:
             mounts = [line.split() for line in file]
-        self.groups = ["%s/%s" % (mount[1], os.path.basename(self.folder)) for mount in mounts
-                       if (mount[2] == "cgroup2" or "name=systemd" in mount[3]) and os.access(mount[1], os.W_OK)]
+        self.groups = [
+            "%s/%s" % (mount[1], os.path.basename(self.folder))
+            for mount in mounts
+            if (mount[2] == "cgroup2" or "name=systemd" in mount[3]) and os.access(mount[1], os.W_OK)
+        ]
         for group in self.groups:
             os.mkdir(group)
         with open(self.folder + "/console", "wb") as console:
             self.process = subprocess.Popen(
                 # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be
                 # removed.
-                ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"', self.disk, self.root,
-                 "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "-D", self.root,
-                 "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE,
-                 *("--bind=%s:%s" % pair for pair in self.writable.items()), *self.boot_options],
-                stdin=subprocess.DEVNULL, stdout=console, stderr=console, env=self.environment, preexec_fn=self.join)
+                [
+                    "unshare",
+                    "-m",
+                    "sh",
+                    "-c",
+                    'mount --bind "$0" "$1" && shift && exec "$@"',
+                    self.disk,
+                    self.root,
+                    "systemd-nspawn",
+                    "-q",
+                    "--register=no",
+                    "--keep-unit",
+                    self.isolation,
+                    "-D",
+                    self.root,
+                    "--bind-ro=%s:/opt/build" % OPTIONS.build,
+                    "--bind-ro=%s:/opt/source" % SOURCE,
+                    *("--bind=%s:%s" % pair for pair in self.writable.items()),
+                    *self.boot_options,
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=console,
+                env=self.environment,
+                preexec_fn=self.join,
+            )
         try:
             wait_until(lambda: self.first() or self.process.poll() is not None, 20, "the container has started")
-            wait_until(lambda: self.process.poll() is not None or
-                       self.run("systemctl is-system-running", check=False).strip() in ("running", "degraded"), 30, "systemd has started")
+            wait_until(
+                lambda: self.process.poll() is not None
+                or self.run("systemctl is-system-running", check=False).strip() in ("running", "degraded"),
+                30,
+                "systemd has started",
+            )
         except TimeoutError:
             self.__exit__(None, None, None)
             raise
@@ -88,7 +116,7 @@ class Machine:
 
     def __exit__(self, kind, value, trace):
         if self.process.poll() is None:
-            self.process.terminate()    # nspawn powers it off
+            self.process.terminate()  # nspawn powers it off
             try:
                 self.process.wait(120)
             except subprocess.TimeoutExpired:
@@ -123,8 +151,21 @@ class Machine:
             return None
 
     def command(self, line):
-        return ["nsenter", "-t", self.first() or "0", "-m", "-u", "-i", "-n", "-p", "-r", "-w", "sh", "-c",
-                'sudo() { "$@"; }; ' + self.before + line]
+        return [
+            "nsenter",
+            "-t",
+            self.first() or "0",
+            "-m",
+            "-u",
+            "-i",
+            "-n",
+            "-p",
+            "-r",
+            "-w",
+            "sh",
+            "-c",
+            'sudo() { "$@"; }; ' + self.before + line,
+        ]
 
     def run(self, line, check=True, seconds=120):
         """What a shell's command line prints in the container."""
@@ -155,7 +196,7 @@ class Machine:
     def end(self, task):
         """How it ended: state, attempt."""
         self.run("zkq wait " + task, check=False)
-        item, = json.loads(self.run("zkq show --json " + task))["items"]
+        (item,) = json.loads(self.run("zkq show --json " + task))["items"]
         return item["state"], item["attempt"]
 
     def install(self):
@@ -165,9 +206,11 @@ class Machine:
 
     def zookeeper(self):
         """A ZooKeeper that has started; its address."""
-        self.run("systemd-run -q --unit=zookeeper /usr/bin/python3 -B "
-                 "/opt/source/tests/integration/harness/zkserver.py run -- "
-                 "sh -c 'echo $ZKQ_ZK > /run/servers; exec sleep infinity'")
+        self.run(
+            "systemd-run -q --unit=zookeeper /usr/bin/python3 -B "
+            "/opt/source/tests/integration/harness/zkserver.py run -- "
+            "sh -c 'echo $ZKQ_ZK > /run/servers; exec sleep infinity'"
+        )
         return wait_until(lambda: self.run("cat /run/servers", check=False).strip(), 30, "ZooKeeper has started")
 
 

@@ -14,15 +14,17 @@ import tempfile
 import unittest
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from harness import conditions
 
 # The calls added after Linux 4.18 have the same numbers on all architectures.
 NEW_CALLS = range(424, 512)
 CLONE3 = 435
-OLD_CALLS = {"x86_64": {"mount": 165, "getrandom": 318, "memfd_create": 319},
-             "aarch64": {"mount": 40, "getrandom": 278, "memfd_create": 279}}
+OLD_CALLS = {
+    "x86_64": {"mount": 165, "getrandom": 318, "memfd_create": 319},
+    "aarch64": {"mount": 40, "getrandom": 278, "memfd_create": 279},
+}
 BPF_LOAD, BPF_JUMP_IF_EQUAL, BPF_RETURN = 0x20, 0x15, 0x06
 SECCOMP_RET_ERRNO, SECCOMP_RET_ALLOW, SECCOMP_MODE_FILTER = 0x50000, 0x7FFF0000, 2
 PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS = 22, 38
@@ -36,6 +38,7 @@ def call_number(name):
 
 def refuse(numbers, error):
     """Makes system calls fail with an errno value. A later refusal of the same call takes precedence."""
+
     def prctl(*arguments):
         return ctypes.CDLL(None).prctl(*map(ctypes.c_ulong, (*arguments, 0, 0, 0))) == 0
 
@@ -52,7 +55,7 @@ def refuse(numbers, error):
 
 def refuse_like_old_container():
     refuse(NEW_CALLS, errno.EPERM)
-    refuse([CLONE3], errno.ENOSYS)      # otherwise no program could create a thread
+    refuse([CLONE3], errno.ENOSYS)  # otherwise no program could create a thread
 
 
 def unmount_cgroup2():

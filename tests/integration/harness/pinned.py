@@ -7,7 +7,7 @@ import socket
 import ssl
 import subprocess
 
-P256_KEY = bytes.fromhex("3059301306072a8648ce3d0201")      # how such a public key begins in a certificate
+P256_KEY = bytes.fromhex("3059301306072a8648ce3d0201")  # how such a public key begins in a certificate
 CLIENT = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 CLIENT.check_hostname, CLIENT.verify_mode = False, ssl.CERT_NONE
 CLIENT.set_ecdh_curve("prime256v1")
@@ -15,7 +15,7 @@ CLIENT.set_ecdh_curve("prime256v1")
 
 def pin_of(certificate):
     start = certificate.index(P256_KEY)
-    return "sha256//" + base64.b64encode(hashlib.sha256(certificate[start:start + 2 + P256_KEY[1]]).digest()).decode()
+    return "sha256//" + base64.b64encode(hashlib.sha256(certificate[start : start + 2 + P256_KEY[1]]).digest()).decode()
 
 
 def connect(address, pin=None):
@@ -29,7 +29,9 @@ def connect(address, pin=None):
 def get(record, path):
     """Sends a request to the worker that a record of logkeys describes, and returns the response."""
     with connect(record["log"], record.get("pin")) as connection:
-        connection.sendall(("GET %s HTTP/1.1\r\nHost: worker\r\nAuthorization: Bearer %s\r\n\r\n" % (path, record["token"])).encode())
+        connection.sendall(
+            ("GET %s HTTP/1.1\r\nHost: worker\r\nAuthorization: Bearer %s\r\n\r\n" % (path, record["token"])).encode()
+        )
         response = http.client.HTTPResponse(connection)
         response.begin()
         return response
@@ -42,8 +44,12 @@ def status(record, path):
 
 def create_server_context(folder):
     """Returns a context with a new key, and its pin."""
-    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=zkq -keyout tls.key -out tls.crt".split(),
-                   cwd=folder, capture_output=True, check=True)
+    subprocess.run(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=zkq -keyout tls.key -out tls.crt".split(),
+        cwd=folder,
+        capture_output=True,
+        check=True,
+    )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder + "/tls.crt", folder + "/tls.key")
     with open(folder + "/tls.crt", encoding="ascii") as file:

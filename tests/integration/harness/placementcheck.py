@@ -17,7 +17,7 @@ import re
 import sys
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from harness import claims, tasklog, txnlog
 from harness.txnlog import CREATE, DELETE, SET
@@ -38,7 +38,9 @@ def read(data):
 
 def amounts(record):
     """Of an indexed resource one for each thing."""
-    return {name: UNIT * len(value) if isinstance(value, list) else round(UNIT * value) for name, value in record.items()}
+    return {
+        name: UNIT * len(value) if isinstance(value, list) else round(UNIT * value) for name, value in record.items()
+    }
 
 
 class Request:
@@ -55,7 +57,9 @@ class Request:
 
     def holds(self, labels):
         """Whether the worker is one of those that it wants; expressions of more than "a==b && c" are not judged."""
-        return None in self.where or all(term[1] in labels and term[2] in (None, labels[term[1]]) for term in self.where)
+        return None in self.where or all(
+            term[1] in labels and term[2] in (None, labels[term[1]]) for term in self.where
+        )
 
 
 class Worker:
@@ -71,18 +75,20 @@ class Places:
     def __init__(self, root):
         self.root, self.wrong = root, []
         self.apart = claims.Apart(root)
-        self.classes = {}       # (queue, hash): Request
-        self.workers = {}       # folder below assign: Worker
-        self.claims = {}        # folder: {path: (queue, hash)}
-        self.named = collections.Counter()      # (queue, limit): claims that name it
-        self.changed = set()    # limits that somebody has set: what holds then depends on when the leader heard of it
+        self.classes = {}  # (queue, hash): Request
+        self.workers = {}  # folder below assign: Worker
+        self.claims = {}  # folder: {path: (queue, hash)}
+        self.named = collections.Counter()  # (queue, limit): claims that name it
+        self.changed = set()  # limits that somebody has set: what holds then depends on when the leader heard of it
         self.most = collections.Counter()
 
     def see(self, record):
         if not record.applied:
             return
         record = self.apart.see(record)
-        ops = [(op, op.path[len(self.root) + 1:].split("/")) for op in record.ops if op.path.startswith(self.root + "/")]
+        ops = [
+            (op, op.path[len(self.root) + 1 :].split("/")) for op in record.ops if op.path.startswith(self.root + "/")
+        ]
         for op, where in ops:
             if op.kind == DELETE and where[0] == "assign" and len(where) == 3:
                 self.give(op.path)
@@ -134,8 +140,11 @@ class Places:
             if self.named[one[0], name] > most and name not in self.changed:
                 yield "is number %d of limit %s, %d" % (self.named[one[0], name], name, most)
         for label, most in request.spread.items():
-            beside = sum(list(claims.values()).count(one) for folder, claims in self.claims.items()
-                         if self.neighbours(worker, self.workers.get(folder), label))
+            beside = sum(
+                list(claims.values()).count(one)
+                for folder, claims in self.claims.items()
+                if self.neighbours(worker, self.workers.get(folder), label)
+            )
             if beside > most:
                 yield "is number %d of its class at one %s, %d" % (beside, label, most)
         if worker.name in request.not_on or not request.holds(worker.labels):
@@ -144,7 +153,9 @@ class Places:
     @staticmethod
     def neighbours(one, other, label):
         """Without the label a worker is a place of its own."""
-        return other and (other.name == one.name or label in one.labels and one.labels[label] == other.labels.get(label))
+        return other and (
+            other.name == one.name or label in one.labels and one.labels[label] == other.labels.get(label)
+        )
 
 
 def judge(records, root="/zkq"):

@@ -24,9 +24,9 @@ UP, DOWN, BOTH = "up", "down", "both"
 SWALLOW, CUT = "swallow", "cut"
 RESET = struct.pack("ii", 1, 0)
 CHUNK = 65536
-SESSION = slice(20, 48)     # of the first message to a ZooKeeper server: number and password of the session to go on with
+SESSION = slice(20, 48)  # of the first message to a ZooKeeper server: number and password of the session to go on with
 NO_SESSION = struct.pack(">qi16x", 0, 16)
-HELD_MAX = 4 << 20      # bytes that wait for a reader before no more are taken from the writer
+HELD_MAX = 4 << 20  # bytes that wait for a reader before no more are taken from the writer
 
 
 class Side:
@@ -212,6 +212,7 @@ class Forwarder:
     byte strings, of which the first is replaced by the second in what a connection begins with. restores: False makes a
     ZooKeeper server one that never restores a session, as ClickHouse Keeper: whoever comes back gets a new one, and the
     old one lives until it times out."""
+
     loop = None
 
     def __init__(self, target, address="127.0.0.1", replace=None, restores=True, port=0):
@@ -220,7 +221,7 @@ class Forwarder:
         self.listener.setblocking(False)
         self.endpoint = "%s:%d" % self.listener.getsockname()[:2]
         self.pairs = set()
-        self.swallowed = 0      # bytes
+        self.swallowed = 0  # bytes
         self._clear()
         if Forwarder.loop is None:
             Forwarder.loop = Loop()
@@ -236,7 +237,7 @@ class Forwarder:
         self.is_cut = False
         self.swallowing = {UP: False, DOWN: False}
         self.delays = {UP: 0.0, DOWN: 0.0}
-        self.left = {UP: None, DOWN: None}      # bytes that still pass; then as then says
+        self.left = {UP: None, DOWN: None}  # bytes that still pass; then as then says
         self.then = {UP: None, DOWN: None}
 
     @staticmethod
@@ -299,7 +300,7 @@ class Forwarder:
             for old, new in self.replace() if self.replace else ():
                 data = data.replace(old, new)
             if not self.restores and len(data) >= SESSION.stop:
-                data = data[:SESSION.start] + NO_SESSION + data[SESSION.stop:]
+                data = data[: SESSION.start] + NO_SESSION + data[SESSION.stop :]
         if self.swallowing[way]:
             self.swallowed += len(data)
             pair.spoilt = True

@@ -68,11 +68,22 @@ class Trial:
         return self._run(self.cluster.program("zkq") + list(arguments), ["zkq", *arguments], cwd, env, text)
 
     def _run(self, command, shown, cwd, env, text):
-        done = subprocess.run(command, input=text, stdin=subprocess.DEVNULL if text is None else None, capture_output=True,
-                              text=True, errors="backslashreplace", timeout=DEADLINE_S, cwd=cwd or self.directory,
-                              env={**self.cluster.environment, **(env or {})}, check=False)
-        self.transcript.append("$ %s\n%s%s[exit status %d]" % (
-            " ".join(map(repr, map(str, shown))), done.stdout[:1000], done.stderr[:2000], done.returncode))
+        done = subprocess.run(
+            command,
+            input=text,
+            stdin=subprocess.DEVNULL if text is None else None,
+            capture_output=True,
+            text=True,
+            errors="backslashreplace",
+            timeout=DEADLINE_S,
+            cwd=cwd or self.directory,
+            env={**self.cluster.environment, **(env or {})},
+            check=False,
+        )
+        self.transcript.append(
+            "$ %s\n%s%s[exit status %d]"
+            % (" ".join(map(repr, map(str, shown))), done.stdout[:1000], done.stderr[:2000], done.returncode)
+        )
         if done.returncode < 0:
             raise Wrong("%s was killed by signal %d" % (shown[0], -done.returncode))
         return done
@@ -84,8 +95,8 @@ class Search:
     def __init__(self, cluster, run_case, keep_going):
         self.cluster, self.run_case, self.keep_going = cluster, run_case, keep_going
         self.outcomes, self.refusals, self.errors, self.notes = (collections.Counter() for _ in range(4))
-        self.reports = {}       # repr() of each case that has run: the report of its wrong outcome, or None
-        self.families = set()   # random bytes of each case, which its variations share
+        self.reports = {}  # repr() of each case that has run: the report of its wrong outcome, or None
+        self.families = set()  # random bytes of each case, which its variations share
         self.shrink_until = None
 
     def try_case(self, family, case):
@@ -98,7 +109,7 @@ class Search:
         if key not in self.reports and not is_out_of_time:
             self.reports[key] = self.execute(case)
         elif self.keep_going or not self.reports.get(key):
-            hypothesis.reject()     # so that a repeated case does not count
+            hypothesis.reject()  # so that a repeated case does not count
         if self.reports[key] and not self.keep_going:
             self.shrink_until = self.shrink_until or time.monotonic() + SHRINK_S
             raise AssertionError(self.reports[key])
@@ -109,7 +120,7 @@ class Search:
             self.run_case(trial, case)
         except Wrong as wrong:
             error = wrong
-        except Exception as exception:      # such as a timeout, or a reply that lacks a member
+        except Exception as exception:  # such as a timeout, or a reply that lacks a member
             error = Wrong(type(exception).__name__, traceback.format_exc())
         shutil.rmtree(trial.directory, ignore_errors=True)
         report = error and "\n".join([str(error), "the case:", pprint.pformat(case, width=120), *trial.transcript])
@@ -124,8 +135,10 @@ class Search:
         return report
 
     def print_summary(self):
-        print("%d cases: %d right, %d refused, %d wrong" % (
-            self.outcomes.total(), self.outcomes["right"], self.outcomes["refused"], self.outcomes["wrong"]))
+        print(
+            "%d cases: %d right, %d refused, %d wrong"
+            % (self.outcomes.total(), self.outcomes["right"], self.outcomes["refused"], self.outcomes["wrong"])
+        )
         for title, counts in ("refused", self.refusals), ("wrong", self.errors):
             for reason, count in counts.most_common():
                 print("  %s in %d: %s" % (title, count, reason))
@@ -147,9 +160,15 @@ def check(cluster, strategy, run_case, cases, all_cases, refused_max=1):
     hypothesis.configuration.set_hypothesis_home_dir(tempfile.mkdtemp(dir=cluster.folder))
 
     @hypothesis.seed(seed)
-    @hypothesis.settings(max_examples=count, database=None, deadline=None, report_multiple_bugs=False,
-                         suppress_health_check=list(hypothesis.HealthCheck), verbosity=hypothesis.Verbosity.quiet,
-                         phases=[hypothesis.Phase.generate, hypothesis.Phase.shrink])
+    @hypothesis.settings(
+        max_examples=count,
+        database=None,
+        deadline=None,
+        report_multiple_bugs=False,
+        suppress_health_check=list(hypothesis.HealthCheck),
+        verbosity=hypothesis.Verbosity.quiet,
+        phases=[hypothesis.Phase.generate, hypothesis.Phase.shrink],
+    )
     @hypothesis.given(strategies.binary(min_size=8, max_size=8), strategy)
     def try_cases(family, case):
         search.try_case(family, case)
@@ -165,5 +184,7 @@ def check(cluster, strategy, run_case, cases, all_cases, refused_max=1):
     if search.errors:
         raise AssertionError("with %s: %d wrong outcomes" % (variables, search.errors.total()))
     if count >= cases and search.outcomes["refused"] > refused_max * search.outcomes.total():
-        raise AssertionError("with %s: %d of %d cases were refused, and the limit is %d %%" % (
-            variables, search.outcomes["refused"], search.outcomes.total(), 100 * refused_max))
+        raise AssertionError(
+            "with %s: %d of %d cases were refused, and the limit is %d %%"
+            % (variables, search.outcomes["refused"], search.outcomes.total(), 100 * refused_max)
+        )

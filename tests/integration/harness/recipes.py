@@ -28,10 +28,10 @@ QUERIES = r"zkq (status|show|explain|logs|limit -o|worker list|worker show|queue
 SECONDS = 120
 
 # Like the real one, "sudo -n" needs a rule. The user of the recipes may run anything.
-SUDO = '''[ "$1" = -n ] || exec "$@"
+SUDO = """[ "$1" = -n ] || exec "$@"
 shift
 grep -qsxF "zkq-task ALL=(root) NOPASSWD: /usr/bin/$*" {root}/etc/sudoers.d/* && exec "$@"
-echo "sudo: a password is required" >&2; exit 1'''
+echo "sudo: a password is required" >&2; exit 1"""
 SYSTEMCTL = 'exec curl -sS --fail-with-body --noproxy "*" --data-binary "{name} $*" {supervisor}'
 SSH = 'machine=$1; shift; PATH={folder}/$machine/bin:$PATH exec "$@"'
 SENDMAIL = "cat >{folder}/srv/mail/.$$ && mv {folder}/srv/mail/.$$ {folder}/srv/mail/$ZKQ_WORKER-$ZKQ_ID"
@@ -49,8 +49,10 @@ def text_of(title):
 
 def displays_of(title):
     """Returns the displays of a recipe, each with the text that precedes it."""
-    return [(before, textwrap.dedent(text))
-            for before, text in re.findall(r"(?ms)(.*?)^ *```\w+\n(.*?)^ *```\n", text_of(title))]
+    return [
+        (before, textwrap.dedent(text))
+        for before, text in re.findall(r"(?ms)(.*?)^ *```\w+\n(.*?)^ *```\n", text_of(title))
+    ]
 
 
 def tables_of(title):
@@ -62,13 +64,16 @@ def tables_of(title):
 def recipe(title, **options):
     """Decorator: the test gets a Site for the recipe with this title, and must use all its displays. options: of
     Cluster."""
+
     def decorate(test):
         @functools.wraps(test)
         def run(self):
             with Site(title, **options) as site:
                 test(self, site)
                 self.assertEqual([text for _, text in site.displays], [], "these displays were not run")
+
         return run
+
     return decorate
 
 
@@ -76,7 +81,7 @@ def split_session(text):
     """Yields the commands of a display that starts with a prompt, each with the output that is shown for it."""
     for part in re.split(r"(?m)^\$ ", text)[1:]:
         command = re.match(r"(?s).*?[^\\|]\n", part)[0]
-        yield command, part[len(command):].rstrip("\n")
+        yield command, part[len(command) :].rstrip("\n")
 
 
 def write(path, text, mode=0o644):
@@ -97,12 +102,17 @@ class Machine:
     def __init__(self, site, name):
         self.site, self.name, self.root, self.units = site, name, "%s/%s" % (site.folder, name), {}
         self.home, self.config, self.task_home = (self.root + path for path in ("/home", "/etc/zkq/zkq.conf", "/task"))
-        self.worker_prefix = []     # a command that the worker is started with
+        self.worker_prefix = []  # a command that the worker is started with
         self.worker_options = ["--work-dir=" + self.task_home]
         self.environment = {key: value for key, value in site.environment.items() if not key.startswith("ZKQ_")}
-        self.environment.update(ZKQ_CONFIG=self.config, HOME=self.home, XDG_STATE_HOME=self.home + "/.state",
-                                PATH="%s/bin:%s/bin:%s" % (self.root, site.folder, os.environ["PATH"]),
-                                no_proxy="*", LC_ALL="C.UTF-8")
+        self.environment.update(
+            ZKQ_CONFIG=self.config,
+            HOME=self.home,
+            XDG_STATE_HOME=self.home + "/.state",
+            PATH="%s/bin:%s/bin:%s" % (self.root, site.folder, os.environ["PATH"]),
+            no_proxy="*",
+            LC_ALL="C.UTF-8",
+        )
         config = read(SOURCE + "/etc/packaging/debian/zkq.conf").replace(";zk = ", "zk = ")
         write(self.config, self.localize(config).replace("user = zkq-task\n", site.user_setting))
         write(self.root + "/etc/zkq/keys/admin", KEY + "\n", 0o600)
@@ -117,10 +127,15 @@ class Machine:
 
     def localize(self, text):
         """Returns the text with the page's paths and addresses replaced by those of this machine."""
-        places = {"/etc/zkq": self.root + "/etc/zkq", "/etc/sudoers.d": self.root + "/etc/sudoers.d",
-                  "/etc/systemd": self.root + "/etc/systemd", "/usr/local/bin": self.root + "/bin",
-                  "/srv": self.site.srv, "/var/lib/zkq-task": self.task_home,
-                  "/usr/share/doc/zkq/examples": SOURCE + "/etc/examples"}
+        places = {
+            "/etc/zkq": self.root + "/etc/zkq",
+            "/etc/sudoers.d": self.root + "/etc/sudoers.d",
+            "/etc/systemd": self.root + "/etc/systemd",
+            "/usr/local/bin": self.root + "/bin",
+            "/srv": self.site.srv,
+            "/var/lib/zkq-task": self.task_home,
+            "/usr/share/doc/zkq/examples": SOURCE + "/etc/examples",
+        }
         text = re.sub(r"(?<![\w/}-])(%s)\b" % "|".join(map(re.escape, places)), lambda found: places[found[0]], text)
         for shown, real in self.site.replacements.items():
             text = text.replace(shown, real)
@@ -129,10 +144,19 @@ class Machine:
     def command_of(self, unit):
         site = self.site
         if unit == "zkq-worker":
-            return self.worker_prefix + site.program(unit) + [
-                "--name=" + self.name, "--state-dir=%s/state" % self.root, "--http-address=127.0.0.1:0",
-                "--session-timeout=%gs" % site.worker_session_s, "--lost-after=%gs" % site.lost_after_s,
-                *self.worker_options, *["--slots=2"] * ("slots =" not in read(self.config))]
+            return (
+                self.worker_prefix
+                + site.program(unit)
+                + [
+                    "--name=" + self.name,
+                    "--state-dir=%s/state" % self.root,
+                    "--http-address=127.0.0.1:0",
+                    "--session-timeout=%gs" % site.worker_session_s,
+                    "--lost-after=%gs" % site.lost_after_s,
+                    *self.worker_options,
+                    *["--slots=2"] * ("slots =" not in read(self.config)),
+                ]
+            )
         if unit == "zkq-store":
             return site.program(unit) + ["--directory=%s/store" % self.root, "--http-address=127.0.0.1:0"]
         if unit in ("zkq-dispatcher", "zkq-web"):
@@ -142,12 +166,17 @@ class Machine:
 
     def start(self, unit):
         if unit not in self.units or not self.units[unit].alive():
-            self.units[unit] = daemon = stories.Daemon("%s.%s" % (self.name, unit), self.command_of(unit),
-                                                       self.environment, self.root)
+            self.units[unit] = daemon = stories.Daemon(
+                "%s.%s" % (self.name, unit), self.command_of(unit), self.environment, self.root
+            )
             daemon.expected = "idle-exit" in read(self.config)
             self.site.daemons.append(daemon)
-            ready = {"zkq-worker": ": registered", "zkq-dispatcher": ": elected leader", "zkq-web": "/#key=",
-                     "zkq-store": "/store at 127.0.0.1:"}
+            ready = {
+                "zkq-worker": ": registered",
+                "zkq-dispatcher": ": elected leader",
+                "zkq-web": "/#key=",
+                "zkq-store": "/store at 127.0.0.1:",
+            }
             self.site.wait(lambda: ready.get(unit, "") in daemon.log(), SECONDS, daemon.name + " is ready")
 
     def stop(self, unit):
@@ -158,8 +187,14 @@ class Machine:
         self.units[unit].signal(stories.signal.SIGHUP)
 
     def systemctl(self, verb, *units):
-        actions = {"start": [self.start], "enable": [self.start], "stop": [self.stop], "disable": [self.stop],
-                   "restart": [self.stop, self.start], "reload": [self.reload]}
+        actions = {
+            "start": [self.start],
+            "enable": [self.start],
+            "stop": [self.stop],
+            "disable": [self.stop],
+            "restart": [self.stop, self.start],
+            "reload": [self.reload],
+        }
         for unit in units:
             for action in actions[verb] * (unit != "--now"):
                 action(unit)
@@ -170,9 +205,17 @@ class Machine:
 
     def bash(self, command):
         """Returns the exit status and the output of a command that the user types on this machine."""
-        done = subprocess.run(["bash", "-o", "pipefail", "-c", command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, env=self.environment, cwd=self.home, text=True, timeout=SECONDS,
-                              check=False)
+        done = subprocess.run(
+            ["bash", "-o", "pipefail", "-c", command],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env=self.environment,
+            cwd=self.home,
+            text=True,
+            timeout=SECONDS,
+            check=False,
+        )
         return done.returncode, done.stdout
 
     def output(self, command):
@@ -216,7 +259,9 @@ class Site(Cluster, manpages.Transcript):
         self.install("sendmail", SENDMAIL.format(folder=self.folder))
         self.share("mail")
         # The build directory may be inaccessible to other users, and tasks need zkq to send notifications.
-        isolated = conditions.succeeds("setpriv", "--reuid=nobody", "--clear-groups", self.folder + "/bin/zkq", "--version")
+        isolated = conditions.succeeds(
+            "setpriv", "--reuid=nobody", "--clear-groups", self.folder + "/bin/zkq", "--version"
+        )
         self.task_user = "nobody" if isolated else pwd.getpwuid(os.geteuid()).pw_name
         self.user_setting = "user = %s\n" % self.task_user if os.geteuid() == 0 else ""
 
@@ -305,6 +350,7 @@ class Site(Cluster, manpages.Transcript):
                 errors.append(error)
                 return False
             return True
+
         try:
             if self.wait(matches, 10, command) if re.match(QUERIES, command) else matches():
                 return

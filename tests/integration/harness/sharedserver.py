@@ -17,9 +17,9 @@ try:
     from kazoo.client import KazooClient
     from kazoo.security import make_digest_acl
 except ImportError:
-    pass    # the runner then skips all tests
+    pass  # the runner then skips all tests
 
-OWNER = "runner", "runner"      # user and password for the znodes outside the chroots
+OWNER = "runner", "runner"  # user and password for the znodes outside the chroots
 
 
 @contextlib.contextmanager
@@ -39,11 +39,16 @@ def start(directory):
 
     The server keeps its whole log in one file. It does not wait for the disk, so that one test's writes do not delay
     the others."""
-    ensemble = zkserver.Ensemble(1, zkserver.TICK_MS, folder=directory, heap="512m",
-                                 properties=[zkserver.NO_FSYNC, "-Dzookeeper.snapCount=1000000000"])
+    ensemble = zkserver.Ensemble(
+        1,
+        zkserver.TICK_MS,
+        folder=directory,
+        heap="512m",
+        properties=[zkserver.NO_FSYNC, "-Dzookeeper.snapCount=1000000000"],
+    )
     ensemble.four_letter_words = "srvr"
     with ensemble:
-        server, = ensemble.servers
+        (server,) = ensemble.servers
         with connect_as_owner(server) as client:
             for path in "/zookeeper/quota", "/zookeeper", "/":
                 client.set_acls(path, [make_digest_acl(*OWNER, all=True)])

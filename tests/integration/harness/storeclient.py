@@ -14,8 +14,11 @@ class Client:
         parent = "%s/queues/%s/storekeys" % (cluster.root, queue)
 
         def find_record():
-            records = (cluster.record(parent + "/" + name) for name in cluster.children(parent) if name.endswith("." + right))
+            records = (
+                cluster.record(parent + "/" + name) for name in cluster.children(parent) if name.endswith("." + right)
+            )
             return next((record for record in records if record and record["address"] == store.address), None)
+
         self.record, self.queue = cluster.wait(find_record, 60, "a token"), queue
 
     def path(self, data):
@@ -27,8 +30,12 @@ class Client:
     def begin(self, method, path, headers="", token=None):
         """Sends the headers of a request, and returns the socket."""
         connection = self.connect()
-        connection.sendall(("%s %s HTTP/1.1\r\nHost: store\r\nAuthorization: Bearer %s\r\n%s\r\n" % (
-            method, path, token or self.record["token"], headers)).encode())
+        connection.sendall(
+            (
+                "%s %s HTTP/1.1\r\nHost: store\r\nAuthorization: Bearer %s\r\n%s\r\n"
+                % (method, path, token or self.record["token"], headers)
+            ).encode()
+        )
         return connection
 
     def request(self, method, path, body=b"", headers=None, token=None):

@@ -35,8 +35,9 @@ USER = ["--user=root"] if os.geteuid() == 0 else []
 SESSION_S, LOST_AFTER_S = 2, 3
 # The defaults: long enough that nothing expires merely because the machine is busy.
 DEFAULT_SESSION_S, DEFAULT_LOST_AFTER_S = 15, 60
-OPTIONS = argparse.Namespace(build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="",
-                             create_chroot=None, over_http=False)
+OPTIONS = argparse.Namespace(
+    build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="", create_chroot=None, over_http=False
+)
 LSAN_OPTIONS = "suppressions=%s/tests/lsan.supp:print_suppressions=0" % SOURCE
 ROOT = "/zkq"
 QUEUE = ROOT + "/queues/default"
@@ -52,8 +53,14 @@ class Daemon:
     def __init__(self, name, command, environment, folder, err=None):
         self.name, self.log_path = name, os.path.join(folder, "%s.%d.log" % (name, time.monotonic_ns()))
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log if err is None else err,
-                                            env=environment, cwd=folder)
+            self.process = subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log if err is None else err,
+                env=environment,
+                cwd=folder,
+            )
         self.expected = False
 
     @property
@@ -112,7 +119,7 @@ class Dispatcher(Daemon):
     def kill(self):
         pid = self.pid
         if self.alive() and pid != self.process.pid:
-            suspend(pid)    # else it would leave in good order
+            suspend(pid)  # else it would leave in good order
             self.process.kill()
             os.kill(pid, signal.SIGKILL)
             wait_until(lambda: not running(pid), 10, "%s is dead" % self.name)
@@ -121,6 +128,7 @@ class Dispatcher(Daemon):
 
 class Worker(Daemon):
     """zkq-worker: its main process is the runner."""
+
     work_dir = state_dir = None
 
     def crash(self, *helpers):
@@ -153,6 +161,7 @@ class Worker(Daemon):
 
 class Store(Daemon):
     """zkq-store. On a bucket it has a twin, a second instance that gets the same signals."""
+
     twin = None
 
     @property
@@ -207,10 +216,23 @@ def processes_in(folder):
 
 class Cluster:
     """ZooKeeper, daemons and an independent client, in a directory of its own."""
-    log_level = "debug"     # of the daemons
 
-    def __init__(self, servers=1, session_s=None, lost_after_s=None, tick_ms=TICK_MS, ensemble=None, root=ROOT,
-                 folder=None, own_server=False, short_timeouts=False, java_options=(), restorable=False):
+    log_level = "debug"  # of the daemons
+
+    def __init__(
+        self,
+        servers=1,
+        session_s=None,
+        lost_after_s=None,
+        tick_ms=TICK_MS,
+        ensemble=None,
+        root=ROOT,
+        folder=None,
+        own_server=False,
+        short_timeouts=False,
+        java_options=(),
+        restorable=False,
+    ):
         """By default the cluster lives under a new chroot on the runner's shared server.
 
         own_server: start a private server, which the test may kill, pause, reconfigure or inspect. Several servers or
@@ -226,28 +248,40 @@ class Cluster:
         self.worker_session_s = self.session_s if short_timeouts or lost_after_s else DEFAULT_SESSION_S
         self.lost_after_s = lost_after_s or (LOST_AFTER_S if short_timeouts else DEFAULT_LOST_AFTER_S)
         self.root = root
-        if ensemble is None and OPTIONS.create_chroot and not (own_server or restorable) and (servers, tick_ms) == (1, TICK_MS):
+        if (
+            ensemble is None
+            and OPTIONS.create_chroot
+            and not (own_server or restorable)
+            and (servers, tick_ms) == (1, TICK_MS)
+        ):
             ensemble = OPTIONS.create_chroot()
         self.owns_ensemble = ensemble is None
         # A slow fsync on a busy disk could expire a short session. Killing a server does not lose unsynced data.
         properties = [] if OPTIONS.all else [zkserver.NO_FSYNC]
         properties += java_options
-        self.ensemble = ensemble or zkserver.Ensemble(servers, tick_ms, folder=self.folder + "/zk", properties=properties)
+        self.ensemble = ensemble or zkserver.Ensemble(
+            servers, tick_ms, folder=self.folder + "/zk", properties=properties
+        )
         if restorable:
             self.ensemble.always_quorum = True
         self.daemons = []
         self.objects = backends.Bucket() if backends.BUCKET else backends.Directory(self.folder + "/store")
-        self.gateways = {}      # for --over-http; not in daemons, where tests pick by position
+        self.gateways = {}  # for --over-http; not in daemons, where tests pick by position
         self.client = None
-        self.people = set()     # sessions of clients that are not zkq's
+        self.people = set()  # sessions of clients that are not zkq's
         self.environment = dict(
-            os.environ, ZKQ_ROOT=root, ZKQ_LAST=self.folder + "/last", PATH="%s:%s" % (OPTIONS.build, os.environ["PATH"]), TZ="UTC",
+            os.environ,
+            ZKQ_ROOT=root,
+            ZKQ_LAST=self.folder + "/last",
+            PATH="%s:%s" % (OPTIONS.build, os.environ["PATH"]),
+            TZ="UTC",
             ASAN_OPTIONS="log_path=%s/sanitizer/asan:exitcode=99:%s" % (self.folder, leakcheck.asan_option()),
             UBSAN_OPTIONS="print_stacktrace=1:log_path=%s/sanitizer/ubsan" % self.folder,
-            LSAN_OPTIONS=LSAN_OPTIONS)
+            LSAN_OPTIONS=LSAN_OPTIONS,
+        )
         self.environment.pop("ZKQ_AUTH", None)
         self.environment.pop("ZKQ_URL", None)
-        self.environment["ZKQ_CONFIG"] = "/dev/null"    # nor the keys beside this machine's
+        self.environment["ZKQ_CONFIG"] = "/dev/null"  # nor the keys beside this machine's
 
     def __enter__(self):
         if self.owns_ensemble:
@@ -263,13 +297,21 @@ class Cluster:
         """Returns the link of a zkq-web for these servers, which the first call starts."""
         if hosts not in self.gateways:
             self.gateways[hosts] = Daemon(
-                "gateway", self.program("zkq-web") + ["--zk=" + hosts, "--http-address=127.0.0.1:0", "--allow-actions"],
-                dict(self.environment, XDG_STATE_HOME=self.folder + "/gateway"), self.folder)
-        return self.wait(lambda: re.search(r"(?m)^(http://\S+#key=\S+)\n", self.gateways[hosts].log()), 60, "the link")[1]
+                "gateway",
+                self.program("zkq-web") + ["--zk=" + hosts, "--http-address=127.0.0.1:0", "--allow-actions"],
+                dict(self.environment, XDG_STATE_HOME=self.folder + "/gateway"),
+                self.folder,
+            )
+        return self.wait(lambda: re.search(r"(?m)^(http://\S+#key=\S+)\n", self.gateways[hosts].log()), 60, "the link")[
+            1
+        ]
 
     def connect(self, session_s=10):
-        client = KazooClient(hosts=self.ensemble.connect_string, timeout=session_s, connection_retry=KazooRetry(
-            max_tries=-1, delay=0.05, max_delay=0.3))
+        client = KazooClient(
+            hosts=self.ensemble.connect_string,
+            timeout=session_s,
+            connection_retry=KazooRetry(max_tries=-1, delay=0.05, max_delay=0.3),
+        )
         client.add_listener(lambda _: client.client_id and self.people.add(client.client_id[0]))
         client.start(120)
         return client
@@ -300,7 +342,7 @@ class Cluster:
                 try:
                     daemon.process.wait(2)
                 except subprocess.TimeoutExpired:
-                    daemon.signal(signal.SIGTERM)   # two pending signals merge into one, which only starts a drain
+                    daemon.signal(signal.SIGTERM)  # two pending signals merge into one, which only starts a drain
             if daemon.alive():
                 daemon.kill()
         if self.client:
@@ -318,8 +360,10 @@ class Cluster:
     def show_logs(self):
         for daemon in self.daemons:
             text = daemon.log().splitlines()
-            print("---- %s (pid %d, %s)" % (daemon.name, daemon.pid,
-                                           "running" if daemon.alive() else "exit %s" % daemon.process.returncode))
+            print(
+                "---- %s (pid %d, %s)"
+                % (daemon.name, daemon.pid, "running" if daemon.alive() else "exit %s" % daemon.process.returncode)
+            )
             for line in text[-20:]:
                 print(line[:300])
         for name in sorted(os.listdir(self.folder + "/sanitizer")):
@@ -360,20 +404,49 @@ class Cluster:
         return OPTIONS.wrap.split() + [path]
 
     def dispatcher(self, name, hosts=None, extra=(), err=None):
-        daemon = Dispatcher(name, self.program("zkq-dispatcher") + [
-            "--zk=%s" % (hosts or self.ensemble.connect_string), "--root=" + self.root, "--name=" + name,
-            "--session-timeout=%gs" % self.session_s, "--log-level=" + self.log_level, "--open", *extra], self.environment, self.folder, err)
+        daemon = Dispatcher(
+            name,
+            self.program("zkq-dispatcher")
+            + [
+                "--zk=%s" % (hosts or self.ensemble.connect_string),
+                "--root=" + self.root,
+                "--name=" + name,
+                "--session-timeout=%gs" % self.session_s,
+                "--log-level=" + self.log_level,
+                "--open",
+                *extra,
+            ],
+            self.environment,
+            self.folder,
+            err,
+        )
         self.daemons.append(daemon)
         return daemon
 
     def worker(self, name, slots=2, hosts=None, queues="default", extra=(), err=None):
         work, state = "%s/work-%s" % (self.folder, name), "%s/state-%s" % (self.folder, name)
         os.makedirs(work, exist_ok=True)
-        daemon = Worker(name, self.program("zkq-worker") + [
-            "--zk=%s" % (hosts or self.ensemble.connect_string), "--root=" + self.root, "--name=" + name, "--slots=%d" % slots,
-            "--queues=" + queues, "--lost-after=%dms" % round(self.lost_after_s * 1000),
-            "--session-timeout=%gs" % self.worker_session_s,
-            "--state-dir=" + state, "--work-dir=" + work, "--log-level=" + self.log_level, *USER, *extra], self.environment, self.folder, err)
+        daemon = Worker(
+            name,
+            self.program("zkq-worker")
+            + [
+                "--zk=%s" % (hosts or self.ensemble.connect_string),
+                "--root=" + self.root,
+                "--name=" + name,
+                "--slots=%d" % slots,
+                "--queues=" + queues,
+                "--lost-after=%dms" % round(self.lost_after_s * 1000),
+                "--session-timeout=%gs" % self.worker_session_s,
+                "--state-dir=" + state,
+                "--work-dir=" + work,
+                "--log-level=" + self.log_level,
+                *USER,
+                *extra,
+            ],
+            self.environment,
+            self.folder,
+            err,
+        )
         daemon.work_dir, daemon.state_dir = work, state
         self.daemons.append(daemon)
         return daemon
@@ -382,10 +455,22 @@ class Cluster:
         """Starts zkq-store on self.objects. With wait, returns when it has published its tokens, which needs a tree."""
         has_address = any(option.startswith("--http-address=") for option in extra)
         address = [] if has_address else ["--http-address=127.0.0.1:0"]
-        daemon = Store(name, self.program("zkq-store") + [
-            "--zk=%s" % (hosts or self.ensemble.connect_string), "--root=" + self.root, self.objects.option, "--open",
-            *address, "--session-timeout=%gs" % self.session_s, "--log-level=" + self.log_level, *extra],
-            self.environment, self.folder)
+        daemon = Store(
+            name,
+            self.program("zkq-store")
+            + [
+                "--zk=%s" % (hosts or self.ensemble.connect_string),
+                "--root=" + self.root,
+                self.objects.option,
+                "--open",
+                *address,
+                "--session-timeout=%gs" % self.session_s,
+                "--log-level=" + self.log_level,
+                *extra,
+            ],
+            self.environment,
+            self.folder,
+        )
         self.daemons.append(daemon)
         if wait:
             daemon.twin = self.store(name + "-twin", hosts, extra, twin=False) if twin else None
@@ -394,8 +479,13 @@ class Cluster:
 
     def ready(self, workers=1, seconds=40):
         """Waits until a leader is there and so many workers are registered."""
-        self.wait(lambda: self.leader_pid() and self.client.exists(self.root + "/queues/default/inbox")
-                  and len(self.children(self.root + "/workers")) >= workers, seconds, "a leader and %d workers" % workers)
+        self.wait(
+            lambda: self.leader_pid()
+            and self.client.exists(self.root + "/queues/default/inbox")
+            and len(self.children(self.root + "/workers")) >= workers,
+            seconds,
+            "a leader and %d workers" % workers,
+        )
         return self
 
     # ---- looking at the tree with another client ----
@@ -413,6 +503,7 @@ class Cluster:
             except KazooException as error:
                 refused.append(error)
                 return None
+
         try:
             return wait_until(guarded, seconds * (4 if OPTIONS.wrap else 1), what)
         except TimeoutError as error:
@@ -442,18 +533,30 @@ class Cluster:
     def ended(self, queue="default"):
         """How many results there are."""
         done = "%s/queues/%s/done" % (self.root, queue)
-        return sum("." not in name    # A name with a dot is a label.
-                   for seg in self.children(done) for name in self.children("%s/%s" % (done, seg)))
+        return sum(
+            "." not in name  # A name with a dot is a label.
+            for seg in self.children(done)
+            for name in self.children("%s/%s" % (done, seg))
+        )
 
     def live(self, queue="default"):
         """Names of all live tasks."""
-        return [name for seg in self.children("%s/queues/%s/tasks" % (self.root, queue))
-                for name in self.children("%s/queues/%s/tasks/%s" % (self.root, queue, seg)) if name[:1].isdigit()]
+        return [
+            name
+            for seg in self.children("%s/queues/%s/tasks" % (self.root, queue))
+            for name in self.children("%s/queues/%s/tasks/%s" % (self.root, queue, seg))
+            if name[:1].isdigit()
+        ]
 
     def claim_znodes(self, worker=None):
         """Names of the znodes of all claims, or of one worker's; each may claim many tasks."""
-        return [name for folder in self.children(self.root + "/assign") if not worker or folder.rpartition(".")[0] == worker
-                for name in self.children("%s/assign/%s" % (self.root, folder)) if name[:1].isdigit()]
+        return [
+            name
+            for folder in self.children(self.root + "/assign")
+            if not worker or folder.rpartition(".")[0] == worker
+            for name in self.children("%s/assign/%s" % (self.root, folder))
+            if name[:1].isdigit()
+        ]
 
     def claims(self, worker=None):
         """Names of all claims, or of one worker's, as if each had a znode of its own."""
@@ -490,7 +593,7 @@ class Cluster:
         return self.wait(lambda: self.record(self.result_path(task_id)), seconds, "result of %s" % task_id)
 
     def state(self, task_id):
-        """"waiting", "claimed", or the state of its result."""
+        """ "waiting", "claimed", or the state of its result."""
         result = self.record(self.result_path(task_id))
         if result:
             return result["state"]
@@ -500,9 +603,17 @@ class Cluster:
     # ---- our own commands ----
 
     def zkq(self, *arguments, text=None, seconds=120):
-        done = subprocess.run(self.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
-                              stdin=subprocess.DEVNULL if text is None else None,
-                              timeout=seconds, env=self.environment, cwd=self.folder, check=False)
+        done = subprocess.run(
+            self.program("zkq") + list(arguments),
+            input=text,
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL if text is None else None,
+            timeout=seconds,
+            env=self.environment,
+            cwd=self.folder,
+            check=False,
+        )
         if problems := schema.output_problems(done.stdout):
             raise AssertionError("zkq %s: %s" % (" ".join(arguments), "; ".join(problems)))
         return done
@@ -524,8 +635,10 @@ class Cluster:
         try:
             self.wait(lambda: self.ended(queue) >= count, seconds, "%d tasks have ended" % count)
         except TimeoutError as error:
-            raise AssertionError("%s; there are %d, live %s, claims %s" % (
-                error, self.ended(queue), self.live(queue)[:5], self.claims()[:5])) from None
+            raise AssertionError(
+                "%s; there are %d, live %s, claims %s"
+                % (error, self.ended(queue), self.live(queue)[:5], self.claims()[:5])
+            ) from None
 
     # ---- the verdict ----
 
@@ -541,7 +654,7 @@ class Cluster:
         """
         self.stop()
         records = self.history()
-        if os.environ.get("ZKQ_STORY_LOG"):     # for a person who looks for the reason of a failure
+        if os.environ.get("ZKQ_STORY_LOG"):  # for a person who looks for the reason of a failure
             with open(os.environ["ZKQ_STORY_LOG"], "w", encoding="utf-8", errors="replace") as file:
                 file.writelines("%r\n" % record for record in records)
         found = tasklog.TaskLog(records, self.root)
@@ -550,13 +663,18 @@ class Cluster:
         if not strangers:
             found.places = placementcheck.judge(records, self.root)
             if found.places.wrong:
-                raise AssertionError("%d violations, first: %s" % (len(found.places.wrong), "\n".join(found.places.wrong[:10])))
+                raise AssertionError(
+                    "%d violations, first: %s" % (len(found.places.wrong), "\n".join(found.places.wrong[:10]))
+                )
         if ids is not None:
             tasks = found.tasks
             lost = [one for one in ids if one not in tasks]
             stuck = [one for one in ids if one in tasks and tasks[one].ended_ms is None]
-            other = [(one, tasks[one].state) for one in ids if one in tasks and states and tasks[one].state
-                     and tasks[one].state not in states]
+            other = [
+                (one, tasks[one].state)
+                for one in ids
+                if one in tasks and states and tasks[one].state and tasks[one].state not in states
+            ]
             if lost or stuck or other:
                 raise AssertionError("lost %s, stuck %s, other states %s" % (lost[:5], stuck[:5], other[:5]))
         return found
@@ -564,10 +682,14 @@ class Cluster:
     def audit(self, strangers=()):
         """Runs the checker on the servers' logs, and returns its report. Raises AssertionError for a violation."""
         with self.ensemble.stable_logs() as directories:
-            report = audit.run(OPTIONS.build, self.ensemble.chroot + self.root, directories, environment=self.environment)
+            report = audit.run(
+                OPTIONS.build, self.ensemble.chroot + self.root, directories, environment=self.environment
+            )
         violations = audit.violations(report, {*self.people, *strangers})
         if violations or (report["verdict"] != "valid" and not strangers):
-            raise AssertionError("audit: %s: %d violations: %s" % (report["verdict"], len(violations), "\n".join(violations[:10])))
+            raise AssertionError(
+                "audit: %s: %d violations: %s" % (report["verdict"], len(violations), "\n".join(violations[:10]))
+            )
         return report
 
 

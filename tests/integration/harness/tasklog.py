@@ -17,8 +17,8 @@ class Task:
 
     def __init__(self, task_id):
         self.id = task_id
-        self.znodes = set()     # its names below tasks/
-        self.claims = set()     # the paths of its current claims
+        self.znodes = set()  # its names below tasks/
+        self.claims = set()  # the paths of its current claims
         self.state = self.created_ms = self.ended_ms = None
 
     def is_waiting(self):
@@ -49,11 +49,11 @@ class TaskLog:
 
     def __init__(self, records, root="/zkq"):
         self.root = root
-        self.tasks = {}         # id: Task
-        self.claimed = []       # every Claim, in order of creation
-        self.claims = {}        # path: Claim, for those that still exist
-        self.waiting = set()    # ids
-        self.pauses = []        # (from, to) in ms: periods in which tasks waited and none was assigned
+        self.tasks = {}  # id: Task
+        self.claimed = []  # every Claim, in order of creation
+        self.claims = {}  # path: Claim, for those that still exist
+        self.waiting = set()  # ids
+        self.pauses = []  # (from, to) in ms: periods in which tasks waited and none was assigned
         self.paused_since = None
         apart = claims.Apart(root)
         for record in records:
@@ -78,7 +78,7 @@ class TaskLog:
 
     def read_operation(self, record, op):
         """Returns the task that the creation or deletion affects, or None."""
-        match op.path[len(self.root) + 1:].split("/"):
+        match op.path[len(self.root) + 1 :].split("/"):
             case "assign", _, name if claims.ONE.match(name):
                 return self.read_claim(record, op)
             case "queues", queue, "tasks", seg, name if TASK.match(name):

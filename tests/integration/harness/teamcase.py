@@ -10,12 +10,13 @@ from harness import pinned, zkserver
 from harness.stories import Cluster
 
 GROUP = grp.getgrgid(os.getegid()).gr_name
-SESSION_MS = 4000       # the longest session timeout of the server; a revocation waits this long
+SESSION_MS = 4000  # the longest session timeout of the server; a revocation waits this long
 NOT_ALLOWED = 77
 
 
 class TeamCase(unittest.TestCase):
     """A closed tree with the queues default, render and sales, of which the last two have keys."""
+
     root = "/zkq"
 
     @contextlib.contextmanager
@@ -71,7 +72,9 @@ class TeamCase(unittest.TestCase):
     def refused(self, key, missing, *arguments, code=NOT_ALLOWED):
         done = self.run_with(key, *arguments)
         if done.returncode != code or "needs the access key '%s'" % missing not in done.stdout + done.stderr:
-            self.wrong.append("%s with key %s: exit %d: %s%s" % (arguments, key, done.returncode, done.stdout, done.stderr))
+            self.wrong.append(
+                "%s with key %s: exit %d: %s%s" % (arguments, key, done.returncode, done.stdout, done.stderr)
+            )
 
     def connect(self, key):
         client = self.cluster.connect()

@@ -21,10 +21,21 @@ CREATE2, RECONFIG, CREATE_CONTAINER, DELETE_CONTAINER, CREATE_TTL = 15, 16, 19, 
 CREATE_SESSION, CLOSE_SESSION, ERROR = -10, -11, -1
 CREATES = (CREATE, CREATE2, CREATE_CONTAINER, CREATE_TTL)
 DELETES = (DELETE, DELETE_CONTAINER)
-WORDS = {CREATE: "create", CREATE2: "create", CREATE_CONTAINER: "create", CREATE_TTL: "create", DELETE: "delete",
-         DELETE_CONTAINER: "delete", SET: "set", RECONFIG: "set", SET_ACL: "acl", CHECK: "check", ERROR: "error"}
-FILE_HEADER = b"ZKLG" + struct.pack(">iq", 2, 0)    # magic number, version, database id
-HEADER = struct.Struct(">qiqqi")                    # of a record: session, cxid, zxid, wall_ms, kind
+WORDS = {
+    CREATE: "create",
+    CREATE2: "create",
+    CREATE_CONTAINER: "create",
+    CREATE_TTL: "create",
+    DELETE: "delete",
+    DELETE_CONTAINER: "delete",
+    SET: "set",
+    RECONFIG: "set",
+    SET_ACL: "acl",
+    CHECK: "check",
+    ERROR: "error",
+}
+FILE_HEADER = b"ZKLG" + struct.pack(">iq", 2, 0)  # magic number, version, database id
+HEADER = struct.Struct(">qiqqi")  # of a record: session, cxid, zxid, wall_ms, kind
 DIGEST_SIZE = 12
 
 
@@ -36,12 +47,13 @@ class Op:
     """One change: kind (CREATE, DELETE, SET, SET_ACL, CHECK, ERROR), path, data, version, ephemeral, error.
 
     version: CHECK: expected data version (-1 = any); SET: the new version; CREATE: the parent's child version."""
+
     __slots__ = ("kind", "path", "data", "version", "ephemeral", "error", "owner")
 
     def __init__(self, kind, path="", data=None, version=0, ephemeral=False, error=0):
         self.kind, self.path, self.data = kind, path, data
         self.version, self.ephemeral, self.error = version, ephemeral, error
-        self.owner = 0      # of a container: what stands in the place of a session
+        self.owner = 0  # of a container: what stands in the place of a session
 
     def __repr__(self):
         text = "%s %s" % (WORDS.get(self.kind, self.kind), self.path)
@@ -54,6 +66,7 @@ class Op:
 
 class Record:
     """One transaction. kind: what the log says; ops: its changes; applied is False for a refused multi."""
+
     __slots__ = ("session", "cxid", "zxid", "wall_ms", "kind", "ops", "applied", "timeout_ms", "closed", "digest")
 
     def __init__(self, session, zxid, wall_ms=0, kind=MULTI, ops=(), applied=True, cxid=0):
@@ -68,7 +81,7 @@ class Record:
             what = "close session: %s" % " ".join(self.closed or ())
         else:
             what = ("" if self.applied else "refused: ") + "; ".join(repr(op) for op in self.ops)
-        return "0x%x %d 0x%x %s" % (self.zxid, self.wall_ms, self.session & (2 ** 64 - 1), what)
+        return "0x%x %d 0x%x %s" % (self.zxid, self.wall_ms, self.session & (2**64 - 1), what)
 
 
 class Jute:
@@ -80,7 +93,7 @@ class Jute:
     def take(self, form, size):
         if self.at + size > len(self.data):
             raise Damaged("a record ends too early")
-        value, = struct.unpack_from(form, self.data, self.at)
+        (value,) = struct.unpack_from(form, self.data, self.at)
         self.at += size
         return value
 
@@ -99,7 +112,7 @@ class Jute:
             return None
         if self.at + size > len(self.data):
             raise Damaged("a buffer of %d bytes is longer than its record" % size)
-        value = self.data[self.at:self.at + size]
+        value = self.data[self.at : self.at + size]
         self.at += size
         return value
 
@@ -127,7 +140,7 @@ def read_op(kind, body):
         path, data = body.string(), body.buffer()
         body.acls()
         op = Op(CREATE, path, data, body.int())
-        op.owner = -2 ** 63 if kind == CREATE_CONTAINER else -2 ** 56 | body.long()
+        op.owner = -(2**63) if kind == CREATE_CONTAINER else -(2**56) | body.long()
         return op
     if kind in DELETES:
         return Op(DELETE, body.string())
@@ -140,7 +153,7 @@ def read_op(kind, body):
         return Op(SET_ACL, path, None, body.int())
     if kind == CHECK:
         path = body.string()
-        return Op(CHECK, path, None, body.int() - 1)    # the log holds expected version + 1
+        return Op(CHECK, path, None, body.int() - 1)  # the log holds expected version + 1
     if kind == ERROR:
         return Op(ERROR, error=body.int())
     raise Damaged("unknown type %d" % kind)
@@ -153,11 +166,11 @@ def read_record(data):
     if kind == CREATE_SESSION:
         record.timeout_ms = body.int()
     elif kind == CLOSE_SESSION:
-        if body.left() > DIGEST_SIZE:    # else it lists nothing and only the digest follows
+        if body.left() > DIGEST_SIZE:  # else it lists nothing and only the digest follows
             record.closed = [body.string() for _ in range(max(0, body.int()))]
         else:
             record.closed = None
-            if body.left() == 4:    # an empty list; servers before 3.6 write no list at all
+            if body.left() == 4:  # an empty list; servers before 3.6 write no list at all
                 record.closed = []
     elif kind == MULTI:
         for _ in range(max(0, body.int())):
@@ -169,7 +182,7 @@ def read_record(data):
     if record.applied and body.left() >= DIGEST_SIZE:
         body.at = len(data) - DIGEST_SIZE
         body.int()
-        record.digest = body.long() & (2 ** 64 - 1)
+        record.digest = body.long() & (2**64 - 1)
     return record
 
 
@@ -191,8 +204,8 @@ def record_bodies(path, data, at):
         at += 12
         if size <= 0:
             return
-        body = data[at:at + size]
-        if len(body) < size or data[at + size:at + size + 1] != b"B":
+        body = data[at : at + size]
+        if len(body) < size or data[at + size : at + size + 1] != b"B":
             return
         if zlib.adler32(body) != checksum:
             raise Damaged("%s: wrong checksum at byte %d" % (path, at))
@@ -217,15 +230,26 @@ def holes(records):
     for record in records:
         if record.zxid >> 32 != epoch:
             epoch, counter = record.zxid >> 32, 0
-        if record.zxid & 0xffffffff != counter + 1:
+        if record.zxid & 0xFFFFFFFF != counter + 1:
             found.append((epoch << 32) + counter)
-        counter = record.zxid & 0xffffffff
+        counter = record.zxid & 0xFFFFFFFF
     return found
 
 
 class Node:
-    __slots__ = ("data", "owner", "czxid", "mzxid", "pzxid", "ctime", "mtime", "version", "cversion",
-                 "aversion", "digest")
+    __slots__ = (
+        "data",
+        "owner",
+        "czxid",
+        "mzxid",
+        "pzxid",
+        "ctime",
+        "mtime",
+        "version",
+        "cversion",
+        "aversion",
+        "digest",
+    )
 
     def __init__(self, data=b"", owner=0, zxid=0, wall_ms=0):
         self.data, self.owner = data, owner
@@ -239,7 +263,7 @@ class Tree:
 
     def __init__(self):
         self.nodes = {"": Node(), "/zookeeper": Node(), "/zookeeper/quota": Node(), "/zookeeper/config": Node()}
-        self.owned = {}         # session: set of its ephemerals
+        self.owned = {}  # session: set of its ephemerals
         self.digest = 0
         for path in ("", "/zookeeper"):
             self._count(path)
@@ -250,10 +274,22 @@ class Tree:
             return
         node = self.nodes[path]
         self.digest -= node.digest
-        node.digest = zlib.crc32(struct.pack(
-            ">qqqqqiiiq", node.czxid, node.mzxid, node.pzxid, node.ctime, node.mtime, node.version, node.cversion,
-            node.aversion, node.owner), zlib.crc32(node.data or b"", zlib.crc32(path.encode("utf-8", "surrogateescape"))))
-        self.digest = (self.digest + node.digest) & (2 ** 64 - 1)
+        node.digest = zlib.crc32(
+            struct.pack(
+                ">qqqqqiiiq",
+                node.czxid,
+                node.mzxid,
+                node.pzxid,
+                node.ctime,
+                node.mtime,
+                node.version,
+                node.cversion,
+                node.aversion,
+                node.owner,
+            ),
+            zlib.crc32(node.data or b"", zlib.crc32(path.encode("utf-8", "surrogateescape"))),
+        )
+        self.digest = (self.digest + node.digest) & (2**64 - 1)
 
     def apply(self, record):
         """Carries out one committed transaction."""
@@ -282,7 +318,9 @@ class Tree:
         if op.path in self.nodes:
             return
         folder = op.path.rpartition("/")[0]
-        node = self.nodes[op.path] = Node(op.data, record.session if op.ephemeral else op.owner, record.zxid, record.wall_ms)
+        node = self.nodes[op.path] = Node(
+            op.data, record.session if op.ephemeral else op.owner, record.zxid, record.wall_ms
+        )
         if op.ephemeral:
             self.owned.setdefault(record.session, set()).add(op.path)
         parent = self.nodes.get(folder)
@@ -298,7 +336,7 @@ class Tree:
         node = self.nodes.pop(path, None)
         if node is None:
             return
-        self.digest = (self.digest - node.digest) & (2 ** 64 - 1)
+        self.digest = (self.digest - node.digest) & (2**64 - 1)
         if node.owner:
             self.owned.get(node.owner, set()).discard(path)
         folder = path.rpartition("/")[0]
@@ -322,7 +360,9 @@ def whole_history(folders):
     """The committed history of an ensemble from the version-2 folders of its servers: of the logs that are whole, the
     one that goes on longest. Damaged when none is whole."""
     why = []
-    logs = sorted(((read_folder(folder), folder) for folder in folders), key=lambda log: log[0][-1].zxid if log[0] else 0)
+    logs = sorted(
+        ((read_folder(folder), folder) for folder in folders), key=lambda log: log[0][-1].zxid if log[0] else 0
+    )
     for records, folder in reversed(logs):
         missing = holes(records)
         fault = None if missing else first_digest_fault(records)
@@ -353,7 +393,7 @@ def extract_chroot(path, chroot, last_zxid):
             if name in body:
                 own.append((zxid, body))
                 sessions.add(session)
-            elif kind in (CREATE_SESSION, CLOSE_SESSION, ERROR, MULTI):     # these need not contain a path
+            elif kind in (CREATE_SESSION, CLOSE_SESSION, ERROR, MULTI):  # these need not contain a path
                 others.append((session, zxid, body))
             if zxid == last_zxid:
                 break
@@ -369,6 +409,7 @@ def write_extract(path, bodies):
     The zxids must stay, because fencing tokens contain them, so refused requests take the place of the omitted
     transactions. The tree digests are removed, because they cover the omitted znodes.
     """
+
     def write(body):
         file.write(struct.pack(">qi", zlib.adler32(body), len(body)) + body + b"B")
 

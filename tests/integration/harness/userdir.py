@@ -56,10 +56,22 @@ class Client:
             return file.read()
 
     def zkq(self, *arguments, code=0, text="", env=None):
-        done = subprocess.run(self.cluster.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
-                              errors="replace", cwd=self.directory, env={**self.cluster.environment, **(env or {})},
-                              timeout=120, check=False)
-        assert code in (None, done.returncode), "zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr)
+        done = subprocess.run(
+            self.cluster.program("zkq") + list(arguments),
+            input=text,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            cwd=self.directory,
+            env={**self.cluster.environment, **(env or {})},
+            timeout=120,
+            check=False,
+        )
+        assert code in (None, done.returncode), "zkq %s: exit %d: %s" % (
+            " ".join(arguments),
+            done.returncode,
+            done.stderr,
+        )
         assert not schema.output_problems(done.stdout), schema.output_problems(done.stdout)
         return done
 
@@ -69,25 +81,44 @@ class Client:
 
 def check_round_trip(test, client, data):
     """Sends a tree with a file that has this data, and compares the copy that the task returns."""
+
     def describe(top):
-        return sorted(subprocess.check_output(["find", client.path(top), "-printf", r"%P %y %m %Ts %l\n"], text=True).splitlines())
+        return sorted(
+            subprocess.check_output(["find", client.path(top), "-printf", r"%P %y %m %Ts %l\n"], text=True).splitlines()
+        )
 
     test.addCleanup(os.umask, os.umask(0))
     for name, mode in ("shared", 0o666), ("read-only", 0o444), ("sub/tool", 0o4750):
         client.write("in/" + name, data)
         os.chmod(client.path("in/" + name), mode)
     os.chmod(client.path("in/sub"), 0o775)
-    for name, text in ("latest", "sub"), ("sub/up", "../shared"), ("chain", "latest/up"), ("unbuilt", "build/x"), ("self", "."):
+    for name, text in (
+        ("latest", "sub"),
+        ("sub/up", "../shared"),
+        ("chain", "latest/up"),
+        ("unbuilt", "build/x"),
+        ("self", "."),
+    ):
         os.symlink(text, client.path("in/" + name))
     subprocess.run("find in -exec touch -hd @1000000000 {} +", shell=True, cwd=client.directory, check=True)
     os.symlink("in/shared", client.path("alias"))
     for _ in range(2):
-        client.zkq("run", "--send=alias", "--send=in", "--return=best", "--return=out", "--shell",
-                   "test ! -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best")
+        client.zkq(
+            "run",
+            "--send=alias",
+            "--send=in",
+            "--return=best",
+            "--return=out",
+            "--shell",
+            "test ! -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best",
+        )
     os.chmod(client.path("in/sub/tool"), 0o750)
     os.utime(client.path("out"), (0, 1000000000))  # the second run has replaced their files
     os.utime(client.path("out/sub"), (0, 1000000000))
     client.zkq("get", "--directory=new", "last")
     test.assertEqual((describe("out"), describe("new/out")), (describe("in"),) * 2)
     test.assertEqual(os.readlink(client.path("best")), "out/shared")
-    test.assertEqual(client.zkq("run", "--send=in", "--send=in/latest/tool", "stat", "-c%s", "in/latest/tool").stdout, "%d\n" % len(data))
+    test.assertEqual(
+        client.zkq("run", "--send=in", "--send=in/latest/tool", "stat", "-c%s", "in/latest/tool").stdout,
+        "%d\n" % len(data),
+    )

@@ -30,13 +30,13 @@ import tempfile
 import time
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from harness import txnlog
 
 SKIP = 77
-TICK_MS = 200   # of the shared server and of most private ones
-PATIENCE = 4    # a busy machine is so much slower
+TICK_MS = 200  # of the shared server and of most private ones
+PATIENCE = 4  # a busy machine is so much slower
 JAVA = "/usr/share/java"
 APT_SOURCE = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian %s main\n"
 NO_FSYNC = "-Dzookeeper.forceSync=no"
@@ -48,8 +48,14 @@ MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 def jars(folder):
     """The class path of the ZooKeeper in a folder. Its own parts go first: it names others by the system's paths."""
-    jute = glob.glob(glob.escape(folder) + "/zookeeper-jute.jar")     # part of zookeeper.jar before 3.5
-    return [*jute, "%s/zookeeper.jar" % folder, JAVA + "/slf4j-api.jar", JAVA + "/slf4j-log4j12.jar", JAVA + "/log4j-1.2.jar"]
+    jute = glob.glob(glob.escape(folder) + "/zookeeper-jute.jar")  # part of zookeeper.jar before 3.5
+    return [
+        *jute,
+        "%s/zookeeper.jar" % folder,
+        JAVA + "/slf4j-api.jar",
+        JAVA + "/slf4j-log4j12.jar",
+        JAVA + "/log4j-1.2.jar",
+    ]
 
 
 JARS = jars(os.environ.get("ZKQ_TEST_ZOOKEEPER", JAVA))
@@ -63,8 +69,19 @@ def fetch(folder, suite):
         os.makedirs(work + "/lists/partial")
         with open(work + "/sources.list", "w", encoding="ascii") as file:
             file.write(APT_SOURCE % suite)
-        options = ["-o", "Dir::Etc::SourceList=%s/sources.list" % work, "-o", "Dir::Etc::SourceParts=/dev/null", "-o", "Dir::State::Lists=%s/lists" % work,
-                   "-o", "Dir::Cache=%s" % work, "-o", "APT::Sandbox::User=root", "-qq"]
+        options = [
+            "-o",
+            "Dir::Etc::SourceList=%s/sources.list" % work,
+            "-o",
+            "Dir::Etc::SourceParts=/dev/null",
+            "-o",
+            "Dir::State::Lists=%s/lists" % work,
+            "-o",
+            "Dir::Cache=%s" % work,
+            "-o",
+            "APT::Sandbox::User=root",
+            "-qq",
+        ]
         for command in (["update"], ["download", "libzookeeper-java/" + suite]):
             if subprocess.call(["apt-get", *options, *command], cwd=work):
                 return SKIP
@@ -110,6 +127,7 @@ def wait_until(condition, seconds, what):
 def suspend(pid):
     """Sends SIGSTOP, and waits until all threads have stopped. On a busy machine, they can serve more requests
     first."""
+
     def is_stopped(path):
         try:
             with open(path, "rb") as file:
@@ -118,10 +136,12 @@ def suspend(pid):
             return True
 
     os.kill(pid, signal.SIGSTOP)
-    wait_until(lambda: all(map(is_stopped, glob.glob("/proc/%d/task/*/stat" % pid))), 30, "process %d has stopped" % pid)
+    wait_until(
+        lambda: all(map(is_stopped, glob.glob("/proc/%d/task/*/stat" % pid))), 30, "process %d has stopped" % pid
+    )
 
 
-_port_reservations = []     # sockets that stay open until this process exits
+_port_reservations = []  # sockets that stay open until this process exits
 
 
 def free_port(address):
@@ -156,8 +176,8 @@ class Server:
         self.process = None
         self.paused = False
         self.jars = JARS
-        self.settings = []      # additional lines of zoo.cfg
-        self.tls = None         # if the port accepts only TLS, the ssl.SSLContext with which to connect
+        self.settings = []  # additional lines of zoo.cfg
+        self.tls = None  # if the port accepts only TLS, the ssl.SSLContext with which to connect
         os.makedirs(folder)
         with open(os.path.join(folder, "myid"), "w", encoding="ascii") as file:
             file.write("%d\n" % number)
@@ -199,7 +219,7 @@ class Server:
         return b"".join(parts).decode("utf-8", "replace")
 
     def mode(self):
-        """"leader", "follower", "standalone", or None while it does not serve."""
+        """ "leader", "follower", "standalone", or None while it does not serve."""
         for line in (self.ask("srvr") or "").splitlines():
             if line.startswith("Mode: "):
                 return line[6:].strip()
@@ -224,28 +244,40 @@ class Server:
 
 class Ensemble:
     """A private ensemble. Use as a context manager, or call start() and stop()."""
-    init_limit, sync_limit = 20, 4      # in ticks
+
+    init_limit, sync_limit = 20, 4  # in ticks
     chroot = ""
-    always_quorum = False               # a single server also begins a new epoch at each start
+    always_quorum = False  # a single server also begins a new epoch at each start
     four_letter_words = "srvr,mntr,ruok,cons,wchs,dump"
 
-    def __init__(self, servers=1, tick_ms=500, folder=None, max_session_ms=600000, heap="256m",
-                 pre_alloc_kb=PRE_ALLOC_KB, properties=()):
+    def __init__(
+        self,
+        servers=1,
+        tick_ms=500,
+        folder=None,
+        max_session_ms=600000,
+        heap="256m",
+        pre_alloc_kb=PRE_ALLOC_KB,
+        properties=(),
+    ):
         self.keep = folder is not None
         self.folder = folder or tempfile.mkdtemp(prefix="zkq-zk-")
         self.tick_ms = tick_ms
         self.max_session_ms = max_session_ms
-        self.max_connections = 0        # of one address; 0 = any number
+        self.max_connections = 0  # of one address; 0 = any number
         self.heap = heap
         self.properties = ["-Dzookeeper.preAllocSize=%d" % pre_alloc_kb, *properties]
         # Distinct addresses: the C client takes servers with the same address for one.
-        self.servers = [Server(i + 1, os.path.join(self.folder, "zk%d" % (i + 1)), "127.0.0.%d" % (i + 1))
-                        for i in range(servers)]
+        self.servers = [
+            Server(i + 1, os.path.join(self.folder, "zk%d" % (i + 1)), "127.0.0.%d" % (i + 1)) for i in range(servers)
+        ]
         with open(os.path.join(self.folder, "log4j.properties"), "w", encoding="ascii") as file:
-            file.write("log4j.rootLogger=WARN, OUT\n"
-                       "log4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
-                       "log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
-                       "log4j.appender.OUT.layout.ConversionPattern=%d{ISO8601} %p %c{1}: %m%n\n")
+            file.write(
+                "log4j.rootLogger=WARN, OUT\n"
+                "log4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
+                "log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
+                "log4j.appender.OUT.layout.ConversionPattern=%d{ISO8601} %p %c{1}: %m%n\n"
+            )
 
     def __enter__(self):
         self.start()
@@ -298,15 +330,26 @@ class Ensemble:
 
     def _write_config(self, server):
         kind = "secureClient" if server.tls else "client"
-        lines = ["tickTime=%d" % self.tick_ms, "initLimit=%d" % self.init_limit, "syncLimit=%d" % self.sync_limit,
-                 "dataDir=%s" % server.folder,
-                 "%sPort=%d" % (kind, server.port), "%sPortAddress=%s" % (kind, server.address), "maxClientCnxns=%d" % self.max_connections,
-                 "maxSessionTimeout=%d" % self.max_session_ms, "admin.enableServer=false",
-                 "4lw.commands.whitelist=" + self.four_letter_words, "autopurge.purgeInterval=0", *server.settings]
+        lines = [
+            "tickTime=%d" % self.tick_ms,
+            "initLimit=%d" % self.init_limit,
+            "syncLimit=%d" % self.sync_limit,
+            "dataDir=%s" % server.folder,
+            "%sPort=%d" % (kind, server.port),
+            "%sPortAddress=%s" % (kind, server.address),
+            "maxClientCnxns=%d" % self.max_connections,
+            "maxSessionTimeout=%d" % self.max_session_ms,
+            "admin.enableServer=false",
+            "4lw.commands.whitelist=" + self.four_letter_words,
+            "autopurge.purgeInterval=0",
+            *server.settings,
+        ]
         if len(self.servers) > 1 or self.always_quorum:
             lines += ["standaloneEnabled=false"] * self.always_quorum
-            lines += ["server.%d=%s:%d:%d" % (peer.number, peer.address, *self.peer_ports(server, peer))
-                      for peer in self.servers]
+            lines += [
+                "server.%d=%s:%d:%d" % (peer.number, peer.address, *self.peer_ports(server, peer))
+                for peer in self.servers
+            ]
         path = os.path.join(server.folder, "zoo.cfg")
         with open(path, "w", encoding="ascii") as file:
             file.write("\n".join(lines) + "\n")
@@ -317,9 +360,25 @@ class Ensemble:
         config = self._write_config(server)
         with open(os.path.join(server.folder, "server.log"), "ab") as log:
             server.process = subprocess.Popen(
-                ["java", "-Xms64m", "-Xmx" + self.heap, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8",
-                 *self.properties, "-Dlog4j.configuration=file:%s/log4j.properties" % self.folder, "-cp", ":".join(server.jars), MAIN, config],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=server.folder)
+                [
+                    "java",
+                    "-Xms64m",
+                    "-Xmx" + self.heap,
+                    "-XX:+UseSerialGC",
+                    "-XX:TieredStopAtLevel=1",
+                    "-Dfile.encoding=UTF-8",
+                    *self.properties,
+                    "-Dlog4j.configuration=file:%s/log4j.properties" % self.folder,
+                    "-cp",
+                    ":".join(server.jars),
+                    MAIN,
+                    config,
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                cwd=server.folder,
+            )
         server.paused = False
 
     def start(self, seconds=40):
@@ -332,8 +391,9 @@ class Ensemble:
                 self.wait_serving(seconds)
                 return
             except ChildProcessError:
-                if attempt == 4 or any(os.path.isdir(server.data) and os.listdir(server.data)
-                                       and server.mode() for server in self.servers):
+                if attempt == 4 or any(
+                    os.path.isdir(server.data) and os.listdir(server.data) and server.mode() for server in self.servers
+                ):
                     self.stop()
                     raise
                 for server in self.servers:
@@ -352,6 +412,7 @@ class Ensemble:
             count = sum(mode is not None for mode in modes)
             leads = len(self.servers) == 1 or "leader" in modes
             return leads and count >= (len(self.servers) if everyone else len(self.servers) // 2 + 1)
+
         wait_until(serving, seconds, "ZooKeeper serves on %s" % self.connect_string)
 
     def last_words(self, server):
@@ -430,7 +491,7 @@ def main():
     arguments, command = sys.argv[1:], []
     if "--" in arguments:
         at = arguments.index("--")
-        arguments, command = arguments[:at], arguments[at + 1:]
+        arguments, command = arguments[:at], arguments[at + 1 :]
     options = parser.parse_args(arguments)
     if options.verb == "fetch":
         return fetch(options.folder, options.suite)

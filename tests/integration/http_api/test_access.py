@@ -25,11 +25,13 @@ HELD = {"argv": ["true"], "hold": True}
 
 def count_sessions(cluster, web):
     """Returns the number of connections that the server has to ZooKeeper."""
+
     def target(fd):
         try:
             return os.readlink("/proc/%d/fd/%s" % (web.pid, fd))
         except FileNotFoundError:
             return None
+
     sockets = {target(fd) for fd in os.listdir("/proc/%d/fd" % web.pid)}
     port = ":%04X" % int(cluster.ensemble.connect_string.partition("/")[0].rpartition(":")[2])
     with open("/proc/net/tcp", encoding="ascii") as file:
@@ -40,9 +42,29 @@ def make_certificate(folder):
     """Returns the options of the server, and a client context that trusts only the new certificate."""
     if not shutil.which("openssl"):
         raise unittest.SkipTest("openssl is missing")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test",
-                    "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-out", "cert.pem", "-keyout", "key.pem"],
-                   cwd=folder, check=True, capture_output=True)
+    subprocess.run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            "/CN=test",
+            "-addext",
+            "subjectAltName=DNS:localhost,IP:127.0.0.1",
+            "-out",
+            "cert.pem",
+            "-keyout",
+            "key.pem",
+        ],
+        cwd=folder,
+        check=True,
+        capture_output=True,
+    )
     return ("--tls-cert=cert.pem", "--tls-key=key.pem"), ssl.create_default_context(cafile=folder + "/cert.pem")
 
 
@@ -65,7 +87,7 @@ class Access(unittest.TestCase):
     def test_session(self):
         with serve(workers=0) as (cluster, web):
             web.kill()
-            web = Web(cluster, port=web.port)   # with port 0, sessions are not saved
+            web = Web(cluster, port=web.port)  # with port 0, sessions are not saved
             task = web.submit(HELD)["id"]
             web("POST", "/v1/session", {"key": "wrong"}, 401, token=None)
             signed_in = web("POST", "/v1/session", {"key": web.link_key}, token=None)
@@ -84,7 +106,12 @@ class Access(unittest.TestCase):
             for path in "/v1/task.cancel", "/v1/tasks/%s/cancel" % task:
                 self.assertEqual(web("GET", path, status=405, **console).headers["Allow"], "POST")
             self.assertEqual(web("GET", "/v1/openapi.json", token=None).json, schema.PUBLISHED)
-            for path in "/console/../openapi.json", "/console/%2e%2e/openapi.json", "/console/local.mk", "/console//etc/passwd":
+            for path in (
+                "/console/../openapi.json",
+                "/console/%2e%2e/openapi.json",
+                "/console/local.mk",
+                "/console//etc/passwd",
+            ):
                 web("GET", path, status=404)
 
             # Only the files of the current version may be cached.
@@ -95,10 +122,16 @@ class Access(unittest.TestCase):
 
             # No operation changes the tree, and none that could is even validated.
             before = cluster.history()
-            reading = {method for method in schema.OPERATIONS
-                       if web("POST", "/v1/" + method, {"ids": [task], "timeout_seconds": 1}, None, **console).status not in (403, 404)}
-            self.assertEqual({method.partition(".")[2] for method in reading} - {"history", "overview"},
-                             {"check", "doctor", "explain", "get", "list", "manifest", "output", "ping", "read", "select", "wait"})
+            reading = {
+                method
+                for method in schema.OPERATIONS
+                if web("POST", "/v1/" + method, {"ids": [task], "timeout_seconds": 1}, None, **console).status
+                not in (403, 404)
+            }
+            self.assertEqual(
+                {method.partition(".")[2] for method in reading} - {"history", "overview"},
+                {"check", "doctor", "explain", "get", "list", "manifest", "output", "ping", "read", "select", "wait"},
+            )
             web("POST", "/v1/cluster.doctor", {"dry_run": False}, **console)
             self.assertEqual(web.submit(TRUE, status=403, **console).code, "ReadOnly")
             web("POST", "/v1/tasks/%s/release" % task, status=403, **console)
@@ -123,20 +156,29 @@ class Access(unittest.TestCase):
     def test_access_keys(self):
         with serve("--max-sessions=2", workers=0) as (cluster, web):
             task = web.submit(HELD)["id"]
-            for token in ["x", "digest:ci", "digest:", KEY + "x", "digest:é:x"] + ["digest:ci:%d" % n for n in range(20)]:
-                self.assertEqual(web("GET", "/v1/queues", status=401, token=token).headers["WWW-Authenticate"], "Bearer")
-            self.assertEqual(count_sessions(cluster, web), 2)   # that of the key, and one without a key for the checks
+            for token in ["x", "digest:ci", "digest:", KEY + "x", "digest:é:x"] + [
+                "digest:ci:%d" % n for n in range(20)
+            ]:
+                self.assertEqual(
+                    web("GET", "/v1/queues", status=401, token=token).headers["WWW-Authenticate"], "Bearer"
+                )
+            self.assertEqual(count_sessions(cluster, web), 2)  # that of the key, and one without a key for the checks
             web("GET", "/v1/queues", token=web.link_key)
             self.assertEqual(web.submit(TRUE, status=403, token=web.link_key).code, "ReadOnly")
             for method in "admin.export", "admin.keys", "admin.secure":
                 web("POST", "/v1/" + method, status=404)
             # Each of these tokens is the content of another key file.
-            streams = [Events(web, ("task.get", {"ids": [task]}), token=token) for token in (KEY, KEY + " digest:old:1")]
+            streams = [
+                Events(web, ("task.get", {"ids": [task]}), token=token) for token in (KEY, KEY + " digest:old:1")
+            ]
             self.assertEqual(web("GET", "/v1/queues", status=503, token=KEY + ",digest:old:2").code, "Overloaded")
             web("GET", "/v1/queues")
             streams[1].close()
-            cluster.wait(lambda: web("GET", "/v1/queues", status=None, token=KEY + ",digest:old:2").status == 200, 60,
-                         "an idle session makes room")
+            cluster.wait(
+                lambda: web("GET", "/v1/queues", status=None, token=KEY + ",digest:old:2").status == 200,
+                60,
+                "an idle session makes room",
+            )
             streams[0].close()
             self.assertNotIn(KEY.rpartition(":")[2], web.log())
 
@@ -144,7 +186,7 @@ class Access(unittest.TestCase):
     def test_flood_of_wrong_keys(self):
         with serve("--max-sessions=1", "--max-connections=2000", workers=0) as (_, web):
             web("GET", "/v1/queues")
-            web("GET", "/v1/queues", token=KEY + " digest:other:key")     # closes the first session
+            web("GET", "/v1/queues", token=KEY + " digest:other:key")  # closes the first session
             flood = [web.send("GET", "/v1/queues", token="digest:ci:%d" % number) for number in range(900)]
             web("GET", "/v1/queues")
             self.assertEqual(select.select([flood[-1].sock], [], [], 0)[0], [], "the valid key has waited for its turn")
@@ -172,9 +214,15 @@ class Access(unittest.TestCase):
             web("GET", "/v1/queues", **console)
             web("GET", "/v1/queues", token=admin("key", "--new"))
             new = admin("key", "--revoke-old")
-            cluster.wait(lambda: web("GET", "/v1/queues", status=None, token=old).status == 401, 60, "the old key is refused")
+            cluster.wait(
+                lambda: web("GET", "/v1/queues", status=None, token=old).status == 401, 60, "the old key is refused"
+            )
             web("GET", "/v1/queues", token=new)
-            cluster.wait(lambda: web("GET", "/v1/queues", status=None, **console).status == 200, 60, "the console has the new key")
+            cluster.wait(
+                lambda: web("GET", "/v1/queues", status=None, **console).status == 200,
+                60,
+                "the console has the new key",
+            )
 
     def test_open_tree(self):
         with serve(key=None, workers=0) as (cluster, web):
@@ -193,8 +241,12 @@ class Access(unittest.TestCase):
             cluster.wait(lambda: "nothing to reload" in web.log(), 60, "the signal is handled")
             web("GET", "/v1/queues")
             master, terminal = os.openpty()
-            process = subprocess.Popen(cluster.program("zkq-web") + ["--http-address=127.0.0.1:0"], env=cluster.environment,
-                                       stdout=terminal, stderr=subprocess.DEVNULL)
+            process = subprocess.Popen(
+                cluster.program("zkq-web") + ["--http-address=127.0.0.1:0"],
+                env=cluster.environment,
+                stdout=terminal,
+                stderr=subprocess.DEVNULL,
+            )
             self.addCleanup(process.kill)
             os.close(terminal)
             with open(master, "rb") as screen:
@@ -205,17 +257,25 @@ class Access(unittest.TestCase):
     def test_tls(self):
         with serve() as (cluster, _):
             options, context = make_certificate(cluster.folder)
-            for wrong, code, reason in ((["--http-address=0.0.0.0:0"], 64, "unencrypted"), (options[:1], 64, "together"),
-                                        (["--http-address=:0", *options], 64, "--allow-host"),
-                                        ([options[0], "--tls-key=cert.pem"], 78, "cert.pem: cannot load the TLS key")):
+            for wrong, code, reason in (
+                (["--http-address=0.0.0.0:0"], 64, "unencrypted"),
+                (options[:1], 64, "together"),
+                (["--http-address=:0", *options], 64, "--allow-host"),
+                ([options[0], "--tls-key=cert.pem"], 78, "cert.pem: cannot load the TLS key"),
+            ):
                 done = cluster.zkq("web", *wrong)
                 self.assertEqual((done.returncode, done.stdout), (code, ""))
                 self.assertIn(reason, done.stderr)
             web = Web(cluster, *options, context=context)
             web("GET", "/v1/queues", **web.sign_in())
             for code in 0, 3:
-                done = web.curl("/v1/queues/default/run", "--cacert", cluster.folder + "/cert.pem", "--data-binary",
-                                "#!/bin/sh\nseq 50000\nexit %d\n" % code)
+                done = web.curl(
+                    "/v1/queues/default/run",
+                    "--cacert",
+                    cluster.folder + "/cert.pem",
+                    "--data-binary",
+                    "#!/bin/sh\nseq 50000\nexit %d\n" % code,
+                )
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertRegex(done.stdout[-100:], r"\n50000\nzkq: .* exit code %d\n$" % code)
             web.submit(json.dumps(TRUE) + " " * 900000)
@@ -234,12 +294,18 @@ class Limits(unittest.TestCase):
         with serve("--max-body=64K", "--max-connections=8", workers=0) as (cluster, web):
             head = b"POST /v1/task.list HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n" % KEY.encode()
             chunked = head + b"Transfer-Encoding: chunked\r\n"
-            for request, status in ((b"nonsense\r\n\r\n", 400), (head + b"X: " + b"x" * 33000 + b"\r\n\r\n", 400),
-                                    (head + b"Content-Length: -1\r\n\r\n", 400), (head.replace(b"POST", b"TRACE") + b"\r\n", 405),
-                                    (head.replace(b".list", b"%00") + b"\r\n", 400), (head.replace(b".list", b"%ff") + b"\r\n", 404),
-                                    (head + b"Content-Length: 70000\r\n\r\n" + b" " * 70000, 413),
-                                    (chunked + b"\r\n20000\r\n", 413), (chunked + b"Content-Length: 5\r\n\r\n0\r\n\r\n", 400),
-                                    (chunked + b"\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n", 200)):
+            for request, status in (
+                (b"nonsense\r\n\r\n", 400),
+                (head + b"X: " + b"x" * 33000 + b"\r\n\r\n", 400),
+                (head + b"Content-Length: -1\r\n\r\n", 400),
+                (head.replace(b"POST", b"TRACE") + b"\r\n", 405),
+                (head.replace(b".list", b"%00") + b"\r\n", 400),
+                (head.replace(b".list", b"%ff") + b"\r\n", 404),
+                (head + b"Content-Length: 70000\r\n\r\n" + b" " * 70000, 413),
+                (chunked + b"\r\n20000\r\n", 413),
+                (chunked + b"Content-Length: 5\r\n\r\n0\r\n\r\n", 400),
+                (chunked + b"\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n", 200),
+            ):
                 self.assertEqual(web.raw(request).status, status, request[:200])
             for body in "{", "[]", '{"a":1,"a":2}', b'{"name":"\xff"}', "[" * 60000:
                 web("POST", "/v1/task.list", body, 400)
@@ -256,8 +322,10 @@ class Limits(unittest.TestCase):
             cluster.wait(lambda: web("GET", "/v1/queues", status=None).status == 200, 60, "closed streams make room")
             for sock in idle:
                 sock.close()
-            cluster.leader().kill()     # it would clear the mark
-            cluster.client.set(stories.QUEUE + "/tasks", json.dumps(dict(cluster.record(stories.QUEUE + "/tasks"), full=True)).encode())
+            cluster.leader().kill()  # it would clear the mark
+            cluster.client.set(
+                stories.QUEUE + "/tasks", json.dumps(dict(cluster.record(stories.QUEUE + "/tasks"), full=True)).encode()
+            )
             self.assertEqual(web.submit(TRUE, status=429, token=KEY + " digest:new:session").code, "QueueFull")
             web("POST", "/v1/tasks/%s/release" % task, {"timeout_seconds": 3}, 202)
 
@@ -267,6 +335,7 @@ class Limits(unittest.TestCase):
         expect = b"Expect: 100-continue\r\n"
 
         with serve(workers=0) as (_, web):
+
             def bytes_read():
                 with open("/proc/%d/io" % web.pid, encoding="ascii") as file:
                     return int(re.search(r"rchar: (\d+)", file.read()).group(1))
@@ -275,10 +344,20 @@ class Limits(unittest.TestCase):
                 return socket.create_connection(("127.0.0.1", web.port), 60)
 
             # The response neither waits for the body, nor is it lost if the client sends all of it first.
-            for head, status in ((start, 401), (start + b"Authorization: Bearer digest:wrong:key\r\n", 401),
-                                 (start.replace(b"task.list", b"session"), 400), (start.replace(b"v1", b"v0"), 404)):
-                for rest in (counted, expect + counted, counted + bytes(32 << 20), chunked + b"2000000\r\n",
-                             chunked + b"1\r\nx\r\n" * 1000000, chunked + b"1;" + b"x" * 5000000):
+            for head, status in (
+                (start, 401),
+                (start + b"Authorization: Bearer digest:wrong:key\r\n", 401),
+                (start.replace(b"task.list", b"session"), 400),
+                (start.replace(b"v1", b"v0"), 404),
+            ):
+                for rest in (
+                    counted,
+                    expect + counted,
+                    counted + bytes(32 << 20),
+                    chunked + b"2000000\r\n",
+                    chunked + b"1\r\nx\r\n" * 1000000,
+                    chunked + b"1;" + b"x" * 5000000,
+                ):
                     before = bytes_read()
                     with connect() as sock:
                         sock.sendall(head + rest)
@@ -290,7 +369,9 @@ class Limits(unittest.TestCase):
             credential = b"Authorization: Bearer %s\r\n" % KEY.encode()
             with connect() as sock:
                 before = bytes_read()
-                sock.sendall(b"GET /v1/tasks/%s?wait=1h HTTP/1.1\r\nHost: localhost\r\n%s\r\n" % (task.encode(), credential))
+                sock.sendall(
+                    b"GET /v1/tasks/%s?wait=1h HTTP/1.1\r\nHost: localhost\r\n%s\r\n" % (task.encode(), credential)
+                )
                 sock.setblocking(False)
                 for _ in range(20):
                     with contextlib.suppress(BlockingIOError):
@@ -299,7 +380,9 @@ class Limits(unittest.TestCase):
                 self.assertLess(bytes_read() - before, 100000)
             # An accepted request is invited to send its body, and its connection can be used again.
             body = b"{}".ljust(900000)
-            chunks = b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in (body[:1], body[1:5000], body[5000:], b""))
+            chunks = b"".join(
+                b"%x\r\n%s\r\n" % (len(piece), piece) for piece in (body[:1], body[1:5000], body[5000:], b"")
+            )
             with connect() as sock:
                 for rest, data in ((b"Content-Length: %d\r\n\r\n" % len(body), body), (chunked, chunks)) * 2:
                     sock.sendall(start + credential + expect + rest)
@@ -325,24 +408,53 @@ class Limits(unittest.TestCase):
         head = start + credential
         good, last = head + b"Content-Length: 2 \r\n\r\n{}", head + b"Connection: close\r\nContent-Length: 0\r\n\r\n"
         chunked = b"Transfer-Encoding: chunked\r\n\r\n"
-        invalid = [head + line + b"\r\n\r\n{}" for line in (
-            b"Content-Length : 2", b"Content-Length: +2", b"Content-Length: 2\0", b"Content-Length:\r\n 2", b"Content-Length: 0 2",
-            b"Content-Length: 2\nX: y", b"Content-Length: \v2", b"Transfer-Encoding : chunked", b": 2")]
-        invalid += [head + chunked + body + b"\r\n\r\n" for body in (
-            b"0x0", b"+0", b" 0", b"0 0", b"zz", b"\r\n0", b"2\r\n{}0", b"2\r\n{}\n0", b"2;a\n{}\r\n0", b"0\r\nX : y")]
+        invalid = [
+            head + line + b"\r\n\r\n{}"
+            for line in (
+                b"Content-Length : 2",
+                b"Content-Length: +2",
+                b"Content-Length: 2\0",
+                b"Content-Length:\r\n 2",
+                b"Content-Length: 0 2",
+                b"Content-Length: 2\nX: y",
+                b"Content-Length: \v2",
+                b"Transfer-Encoding : chunked",
+                b": 2",
+            )
+        ]
+        invalid += [
+            head + chunked + body + b"\r\n\r\n"
+            for body in (
+                b"0x0",
+                b"+0",
+                b" 0",
+                b"0 0",
+                b"zz",
+                b"\r\n0",
+                b"2\r\n{}0",
+                b"2\r\n{}\n0",
+                b"2;a\n{}\r\n0",
+                b"0\r\nX : y",
+            )
+        ]
         invalid.append(head.replace(b"1.1", b"1.0") + b"Connection: keep-alive\r\n" + chunked + b"0\r\n\r\n")
 
         with serve(workers=0) as (_, web):
+
             def statuses(*pieces):
                 with socket.create_connection(("127.0.0.1", web.port), 60) as sock:
                     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     for piece in pieces:
                         sock.sendall(piece)
-                    return list(map(int, re.findall(rb"HTTP/1\.. (\d+) ", b"".join(iter(lambda: sock.recv(65536), b"")))))
+                    return list(
+                        map(int, re.findall(rb"HTTP/1\.. (\d+) ", b"".join(iter(lambda: sock.recv(65536), b""))))
+                    )
 
             for request in invalid:
                 self.assertEqual(statuses(good + request + last), [200, 400], request)
-            extended = head + chunked + b'1;a="b;c"\r\n{\r\n0A\t; d\r\n}         \r\n0;e\r\nContent-Length: 9\r\n\r\n' + last
+            extended = (
+                head + chunked + b'1;a="b;c"\r\n{\r\n0A\t; d\r\n}         \r\n0;e\r\nContent-Length: 9\r\n\r\n' + last
+            )
             self.assertEqual(statuses(extended), [200, 200])
             self.assertEqual(statuses(*(bytes([byte]) for byte in extended)), [200, 200])
             self.assertEqual(statuses(start + chunked + b"0\r\n" + credential + b"\r\n" + last), [401, 200])
@@ -353,8 +465,12 @@ class Limits(unittest.TestCase):
 
         with serve(workers=0) as (_, web):
             # The reply would have gigabytes, and its client does not read it.
-            unread = web.send("POST", "/v1/job.submit", dry_run({"array": "1-200000", "argv": ["echo", "x" * 30000]}),
-                              Accept="application/x-ndjson")
+            unread = web.send(
+                "POST",
+                "/v1/job.submit",
+                dry_run({"array": "1-200000", "argv": ["echo", "x" * 30000]}),
+                Accept="application/x-ndjson",
+            )
             self.assertEqual(unread.getresponse().status, 200)
             packing = web.send("POST", "/v1/task.submit", {"dry_run": True, "tasks": [{"files": {}}] * 60000})
             web("GET", "/v1/queues")
@@ -365,8 +481,16 @@ class Limits(unittest.TestCase):
             web("POST", "/v1/task.list", {"name": "*" * 1000}, 400)
             web("POST", "/v1/task.list", {"fields": ["id"] * 1000}, 400)
             web("POST", "/v1/session", {"key": "x" * 10000}, 400, token=None)
-            web("POST", "/v1/schedule.check", {"name": "a", "times": "@daily",
-                                               "job": {"tasks": [{"items": ["a"] * 200, "argv": ["echo", "x" * 50000]}]}}, 413)
+            web(
+                "POST",
+                "/v1/schedule.check",
+                {
+                    "name": "a",
+                    "times": "@daily",
+                    "job": {"tasks": [{"items": ["a"] * 200, "argv": ["echo", "x" * 50000]}]},
+                },
+                413,
+            )
             # With searches that take quadratic time, these would not end before the client gives up.
             web.submit({"argv": ["SLURM" * 200000]}, status=413)
             web("POST", "/v1/job.submit", dry_run(*[{"array": "1", "argv": ["echo", "{=" * 30000]}] * 10))
@@ -378,13 +502,21 @@ class Limits(unittest.TestCase):
             options, context = make_certificate(cluster.folder)
             held = plain.submit(HELD)["id"]
             loud = plain.submit({"argv": ["seq", "1000000"]}, "?wait=1m")["id"]
-            requests = [("GET", "/v1/tasks/%s?wait=1h" % held, ""), ("GET", "/v1/tasks/%s/output?follow=1" % held, ""),
-                        ("GET", "/v1/tasks/%s/output" % loud, ""), ("HEAD", "/v1/tasks/%s/output" % loud, ""),
-                        ("GET", "/v1/tasks?scope=all&limit=1", ""), ("POST", "/v1/task.output", json.dumps({"id": loud})),
-                        ("POST", "/v1/queues/default/run?hold=1", "#!/bin/sh\n"), ("HEAD", "/v1/events", ""),
-                        ("POST", "/v1/queues/default/tasks?wait=1h&hold=1", "#!/bin/sh\n"), ("GET", "/plain", ""),
-                        ("GET", events_path(("queue.list", {}), ("task.output", {"id": loud})), "")]
+            requests = [
+                ("GET", "/v1/tasks/%s?wait=1h" % held, ""),
+                ("GET", "/v1/tasks/%s/output?follow=1" % held, ""),
+                ("GET", "/v1/tasks/%s/output" % loud, ""),
+                ("HEAD", "/v1/tasks/%s/output" % loud, ""),
+                ("GET", "/v1/tasks?scope=all&limit=1", ""),
+                ("POST", "/v1/task.output", json.dumps({"id": loud})),
+                ("POST", "/v1/queues/default/run?hold=1", "#!/bin/sh\n"),
+                ("HEAD", "/v1/events", ""),
+                ("POST", "/v1/queues/default/tasks?wait=1h&hold=1", "#!/bin/sh\n"),
+                ("GET", "/plain", ""),
+                ("GET", events_path(("queue.list", {}), ("task.output", {"id": loud})), ""),
+            ]
             for web in plain, Web(cluster, *options, context=context):
+
                 def connect(web=web):
                     sock = socket.create_connection(("127.0.0.1", web.port), 60)
                     return context.wrap_socket(sock, server_hostname="localhost") if web.context else sock
@@ -392,11 +524,18 @@ class Limits(unittest.TestCase):
                 remaining = []
                 for number, (verb, path, body) in enumerate(requests):
                     for token in KEY, "digest:wrong:key", "%s digest:new:%d" % (KEY, number):
-                        data = ("%s %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s"
-                                % (verb, path, token, len(body), body)).encode()
+                        data = (
+                            "%s %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s"
+                            % (verb, path, token, len(body), body)
+                        ).encode()
                         # Within the request, right after it, with a second one behind it, and after the server has
                         # begun.
-                        for sent, close in ((data[:-3], reset), (data, reset), (data * 2, socket.socket.close), (data, None)):
+                        for sent, close in (
+                            (data[:-3], reset),
+                            (data, reset),
+                            (data * 2, socket.socket.close),
+                            (data, None),
+                        ):
                             sock = connect()
                             sock.sendall(sent)
                             if close:
@@ -407,7 +546,7 @@ class Limits(unittest.TestCase):
                                 web("GET", "/v1/queues/default")
                                 reset(sock)
                 web("GET", "/v1/queues")
-                self.assertEqual(web.terminate(), 0)    # with one request of each kind in progress
+                self.assertEqual(web.terminate(), 0)  # with one request of each kind in progress
                 for sock in remaining:
                     sock.close()
 
@@ -419,21 +558,24 @@ class Outages(unittest.TestCase):
             request = {"tasks": [dict(HELD, idempotency_key="once")], "timeout_seconds": 1}
             events = Events(web, ("queue.list", {}))
             events.until(lambda: events.replies)
-            web.submit(dict(HELD, idempotency_key="first"))    # the next one then needs no read before its write
+            web.submit(dict(HELD, idempotency_key="first"))  # the next one then needs no read before its write
             cluster.ensemble.pause_server(server)
             unknown = web("POST", "/v1/task.submit", request, 504)
             self.assertEqual((unknown.code, unknown["error"]["retry_safe"]), ("OutcomeUnknown", True))
             cluster.ensemble.kill_server(server)
             events.until(lambda: not events.status["connected"])
             self.assertEqual(web("POST", "/v1/task.submit", request, 503).code, "Unreachable")
-            late = Events(web, ("queue.list", {}), **web.sign_in())    # its session has never been connected
+            late = Events(web, ("queue.list", {}), **web.sign_in())  # its session has never been connected
             late.until(lambda: late.status and not late.status["connected"])
             cluster.ensemble.start_server(server)
             cluster.ensemble.wait_serving()
             web("POST", "/v1/task.submit", dict(request, timeout_seconds=60))
             for stream in events, late:
-                stream.until(lambda stream=stream: stream.status["connected"] and stream.replies
-                             and stream.replies[0]["items"][0]["held"] == 2)
+                stream.until(
+                    lambda stream=stream: stream.status["connected"]
+                    and stream.replies
+                    and stream.replies[0]["items"][0]["held"] == 2
+                )
                 self.assertEqual(stream.ends, {})
                 stream.close()
 
@@ -476,5 +618,13 @@ class LargeRequests(unittest.TestCase):
             listing = web.send("POST", "/v1/task.manifest", {"id": task}, Accept="application/x-ndjson").getresponse()
             self.assertEqual(listing.read().count(b"/result-"), 200000)
             cluster.zkq("queue", "pause", "default")
-            web("POST", "/v1/job.submit", {"dry_run": True, "job": {"tasks": [{"argv": ["gzip", "{}"], "array": "1-1000000"}]}})
-            web("POST", "/v1/job.submit", {"job": {"tasks": [{"argv": ["gzip", "logs/%d.log" % n]} for n in range(60000)]}})
+            web(
+                "POST",
+                "/v1/job.submit",
+                {"dry_run": True, "job": {"tasks": [{"argv": ["gzip", "{}"], "array": "1-1000000"}]}},
+            )
+            web(
+                "POST",
+                "/v1/job.submit",
+                {"job": {"tasks": [{"argv": ["gzip", "logs/%d.log" % n]} for n in range(60000)]}},
+            )

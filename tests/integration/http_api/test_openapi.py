@@ -18,8 +18,21 @@ resolve = schema.resolve
 SELECTOR = {"$ref": "#/components/schemas/Selector"}
 TASK = {"argv": ["true"], "hold": True}
 # Valid values of the members that some operations need. A request is a valid one with exactly one mistake.
-VALID = {"queue": "default", "name": "nightly", "workers": ["w1"], "tasks": [TASK], "task": TASK, "job": {"tasks": [TASK]},
-         "times": "0 3 * * *", "max": 1, "signal": "USR1", "key": "x", "size": 1, "sha256": "0" * 64, "argv": ["true"]}
+VALID = {
+    "queue": "default",
+    "name": "nightly",
+    "workers": ["w1"],
+    "tasks": [TASK],
+    "task": TASK,
+    "job": {"tasks": [TASK]},
+    "times": "0 3 * * *",
+    "max": 1,
+    "signal": "USR1",
+    "key": "x",
+    "size": 1,
+    "sha256": "0" * 64,
+    "argv": ["true"],
+}
 OF_EVERY_TYPE = ("text", 7.5, True, ["text"], {"member": "text"})
 
 CLIENT = """
@@ -97,7 +110,9 @@ def invalid_values(text):
     """Returns values that violate the schema in text: of other types, out of range, and with invalid elements."""
     one = resolve(json.loads(text))
     candidates = [*OF_EVERY_TYPE, "?", [], [[]], {"member": []}]
-    candidates += [one[bound] + step for bound, step in (("minimum", -2), ("maximum", 1), ("exclusiveMinimum", 0)) if bound in one]
+    candidates += [
+        one[bound] + step for bound, step in (("minimum", -2), ("maximum", 1), ("exclusiveMinimum", 0)) if bound in one
+    ]
     candidates += ["x" * (one["maxLength"] + 1)] if "maxLength" in one else []
     check = validator(one)
     invalid = [value for value in candidates if not check.is_valid(value)]
@@ -119,7 +134,7 @@ def invalid_bodies(one, task_id):
     for name, member in one["properties"].items():
         has_fields = resolve(member).get("additionalProperties") is False
         for value in invalid_values(json.dumps(member)):
-            if has_fields and isinstance(value, dict):      # the mistake is its unknown field
+            if has_fields and isinstance(value, dict):  # the mistake is its unknown field
                 yield dict(valid, **{name: valid.get(name, {}) | value}), "member"
             else:
                 yield dict(valid, **{name: value}), name
@@ -129,7 +144,9 @@ def invalid_queries(operation):
     yield "unknown_parameter=1", "unknown_parameter"
     for parameter in map(resolve, operation.get("parameters", ())):
         one = parameter["schema"]
-        values = ["%ff"] + ["nonsense"] * bool(one["type"] not in ("string", "array") or {"format", "enum"} & set(one) or "x-pairs" in parameter)
+        values = ["%ff"] + ["nonsense"] * bool(
+            one["type"] not in ("string", "array") or {"format", "enum"} & set(one) or "x-pairs" in parameter
+        )
         values += [one[bound] + step for bound, step in (("minimum", -1), ("maximum", 1)) if bound in one]
         if parameter["in"] == "query":
             yield from (("%s=%s" % (parameter["name"], value), parameter["name"]) for value in values)
@@ -161,7 +178,7 @@ class Spec(unittest.TestCase):
         for spec in schema.SPEC, schema.PUBLISHED:
             for reference in references_in(spec):
                 self.assertTrue(resolve(reference, spec))
-                self.assertRegex(reference["$ref"], "^#/components/")      # generators mistranslate other references
+                self.assertRegex(reference["$ref"], "^#/components/")  # generators mistranslate other references
         names = [operation["operationId"] for _, _, operation in served_operations()]
         self.assertEqual(len(names), len(set(names)))
         with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
@@ -189,12 +206,14 @@ class Spec(unittest.TestCase):
         states = resolve(SELECTOR)["properties"]["states"]["items"]["enum"]
         for one in published_objects([operation["responses"] for operation in operations], set()):
             self.assertIsNot(one.get("additionalProperties"), False, one)
-            self.assertNotIn("oneOf", one)      # a new member could make two alternatives match
+            self.assertNotIn("oneOf", one)  # a new member could make two alternatives match
             self.assertEqual(one.get("enum", states), states, "use x-extensible-enum")
 
     def test_requests_are_strict(self):
         for name, operation in schema.methods_of(schema.PUBLISHED).items():
-            self.assertIs(operation["requestBody"]["content"]["application/json"]["schema"]["additionalProperties"], False, name)
+            self.assertIs(
+                operation["requestBody"]["content"]["application/json"]["schema"]["additionalProperties"], False, name
+            )
             for one in published_objects(operation["requestBody"], set()):
                 self.assertNotIn("x-extensible-enum", one, name)
 
@@ -227,31 +246,44 @@ class Spec(unittest.TestCase):
             routes = re.findall(r'{ "(POST|PUT)", API "(.*)", serve_(?:call|action), .method = "(.*)"', file.read())
         self.assertTrue(routes)
         for verb, path, method in routes:
-            own = schema.SPEC["paths"][path][verb.lower()]["requestBody"]["content"]["application/json"]["schema"]["properties"]
+            own = schema.SPEC["paths"][path][verb.lower()]["requestBody"]["content"]["application/json"]["schema"][
+                "properties"
+            ]
             members = schema.schema_of(method, "request")["properties"]
             self.assertEqual(own, {name: members[name] for name in own}, path)
-            self.assertLessEqual(set(members) - set(own), {"dry_run", "workers", *resolve(SELECTOR)["properties"]}, path)
+            self.assertLessEqual(
+                set(members) - set(own), {"dry_run", "workers", *resolve(SELECTOR)["properties"]}, path
+            )
 
     @stories.sanitized
     def test_invalid_requests(self):
         with serve(workers=0) as (cluster, web):
             task_id, problems, count = web.submit(TASK)["id"], [], 0
-            web("POST", "/v1/schedule.set", {"name": "nightly", "times": "@yearly", "task": {"noop": True}, "paused": True})
+            web(
+                "POST",
+                "/v1/schedule.set",
+                {"name": "nightly", "times": "@yearly", "task": {"noop": True}, "paused": True},
+            )
             for verb, template, operation in served_operations():
-                if "security" in operation:     # these need no key, and test_access.py tests them
+                if "security" in operation:  # these need no key, and test_access.py tests them
                     continue
-                path = "/v1" + template.format(id=task_id, queue="default", name="nightly", worker="w1", sha256="0" * 64,
-                                               method="task.list")
+                path = "/v1" + template.format(
+                    id=task_id, queue="default", name="nightly", worker="w1", sha256="0" * 64, method="task.list"
+                )
                 body = resolve(operation.get("requestBody", {})).get("content", {}).get("application/json")
-                requests = [(path + "?" + query, TASK if path.endswith(("default/tasks", "/run")) else None, name)
-                            for query, name in invalid_queries(operation)]
+                requests = [
+                    (path + "?" + query, TASK if path.endswith(("default/tasks", "/run")) else None, name)
+                    for query, name in invalid_queries(operation)
+                ]
                 requests += [(path, *one) for one in (invalid_bodies(body["schema"], task_id) if body else ())]
                 web(verb, path, status=401, token=None)
                 for url, content, name in requests:
                     response = web(verb, url, content, None)
                     # Messages name an element of a list, or a field of a task, by a shorter word.
                     if response.status != 400 or name[:4].rstrip("s") not in response["error"]["message"]:
-                        problems.append((verb, urllib.parse.unquote(url), content, response.status, response.body[-200:]))
+                        problems.append(
+                            (verb, urllib.parse.unquote(url), content, response.status, response.body[-200:])
+                        )
                 count += len(requests)
             print("  %d invalid requests" % count)
             self.assertEqual(problems, [])
@@ -272,13 +304,32 @@ class Spec(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
                 return done.stdout
 
-            for name, text in (("package.json", '{"type": "module"}'), ("client.ts", CLIENT),
-                               ("openapi.json", web("GET", "/v1/openapi.json").body.decode())):
+            for name, text in (
+                ("package.json", '{"type": "module"}'),
+                ("client.ts", CLIENT),
+                ("openapi.json", web("GET", "/v1/openapi.json").body.decode()),
+            ):
                 with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
                     file.write(text)
-            run("npm", "install", "--no-audit", "--ignore-scripts", "openapi-typescript@7", "openapi-fetch@0.14", "typescript@5")
+            run(
+                "npm",
+                "install",
+                "--no-audit",
+                "--ignore-scripts",
+                "openapi-typescript@7",
+                "openapi-fetch@0.14",
+                "typescript@5",
+            )
             run("node_modules/.bin/openapi-typescript", "openapi.json", "--output", "zkq.ts")
             run("node_modules/.bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "client.ts")
-            self.assertEqual(run("node", "client.js", web.url + "/v1", web.token).splitlines(),
-                             ['201 3 "hello\\n12\\n" 1 Ended default 400', "member1 2", "member 2", "scheduled", "updated",
-                              "failed, exit code 4"])
+            self.assertEqual(
+                run("node", "client.js", web.url + "/v1", web.token).splitlines(),
+                [
+                    '201 3 "hello\\n12\\n" 1 Ended default 400',
+                    "member1 2",
+                    "member 2",
+                    "scheduled",
+                    "updated",
+                    "failed, exit code 4",
+                ],
+            )

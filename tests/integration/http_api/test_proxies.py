@@ -78,16 +78,30 @@ class BehindProxy:
         with socket.create_server(("127.0.0.1", 0)) as unused:
             port = unused.getsockname()[1]
         write(folder + "/" + self.COMMAND[-1], self.CONFIG.format(port=port, upstream=self.web.port, idle=IDLE_S))
-        self.environment = dict(self.cluster.environment, **manpages.python_environment(), HOME=folder, no_proxy="*",
-                                URL="https://localhost:%d" % port, KEY=self.web.token,
-                                CURL_CA_BUNDLE=folder + "/cert.pem", SSL_CERT_FILE=folder + "/cert.pem")
+        self.environment = dict(
+            self.cluster.environment,
+            **manpages.python_environment(),
+            HOME=folder,
+            no_proxy="*",
+            URL="https://localhost:%d" % port,
+            KEY=self.web.token,
+            CURL_CA_BUNDLE=folder + "/cert.pem",
+            SSL_CERT_FILE=folder + "/cert.pem"
+        )
         proxy = stories.Daemon("proxy", self.COMMAND, self.environment, folder)
         self.addCleanup(proxy.kill)
         self.cluster.wait(lambda: self.run_shell("curl -fs $URL/v1/openapi.json").returncode == 0, 60, "the proxy")
 
     def run_shell(self, command, *arguments):
-        return subprocess.run(["sh", "-c", command, "sh", *arguments], env=self.environment, cwd=self.folder,
-                              capture_output=True, text=True, timeout=300, check=False)
+        return subprocess.run(
+            ["sh", "-c", command, "sh", *arguments],
+            env=self.environment,
+            cwd=self.folder,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+        )
 
     def run_recipe(self, script):
         write(self.folder + "/job.sh", script)
@@ -114,7 +128,7 @@ class BehindProxy:
         done = self.run_shell(download)
         self.assertEqual((done.returncode, len(done.stdout)), (0, task["stdout_bytes"]))
         next(daemon for daemon in self.cluster.daemons if daemon.name == "w1").terminate()
-        for version in "--http2", "--http1.1":      # only the tail in the result is left
+        for version in "--http2", "--http1.1":  # only the tail in the result is left
             self.assertNotEqual(self.run_shell(download, version).returncode, 0, version)
 
     def test_silence_outlasts_the_idle_timeout(self):
@@ -124,10 +138,16 @@ class BehindProxy:
         script = "#!/bin/sh\nprintf a; sleep %d; echo b\n" % silence_s
         with concurrent.futures.ThreadPoolExecutor(4) as executor:
             run = executor.submit(self.run_recipe, script)
-            poll = executor.submit(self.run_shell, 'curl -fsS -H "Authorization: Bearer $KEY" --data-binary "$1" '
-                                   '"$URL/v1/queues/default/tasks?wait=5m"', script)
-            follow, wait = (executor.submit(self.run_shell, '/usr/bin/python3 -B -c "$@" 2>&1', PYTHON_CLIENT, mode,
-                                            str(silence_s)) for mode in ("follow", "wait"))
+            poll = executor.submit(
+                self.run_shell,
+                'curl -fsS -H "Authorization: Bearer $KEY" --data-binary "$1" '
+                '"$URL/v1/queues/default/tasks?wait=5m"',
+                script,
+            )
+            follow, wait = (
+                executor.submit(self.run_shell, '/usr/bin/python3 -B -c "$@" 2>&1', PYTHON_CLIENT, mode, str(silence_s))
+                for mode in ("follow", "wait")
+            )
         self.assertEqual(run.result().returncode, 0, run.result())
         self.assertIn("\nab\n", run.result().stdout)
         self.assertIn('"state":"done"', poll.result().stdout)
@@ -147,8 +167,11 @@ def start_nginx(cluster, web, tls=""):
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     write(cluster.folder + "/nginx.conf", NGINX.format(port=port, upstream=web.port, tls=tls))
-    cluster.daemons.append(stories.Daemon("proxy", ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"],
-                                          cluster.environment, cluster.folder))
+    cluster.daemons.append(
+        stories.Daemon(
+            "proxy", ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"], cluster.environment, cluster.folder
+        )
+    )
     cluster.wait(lambda: os.path.exists(cluster.folder + "/nginx.pid"), 60, "nginx listens")
     return port
 
@@ -162,8 +185,12 @@ class Nginx(unittest.TestCase):
             folder = cluster.folder
             make_certificate(folder)
             port = start_nginx(cluster, web, " ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem")
-            cluster.environment.update(ZKQ_URL="https://localhost:%d/tools/zkq" % port, ZKQ_ZK="127.0.0.1:1",
-                                       SSL_CERT_FILE=folder + "/cert.pem", no_proxy="*")
+            cluster.environment.update(
+                ZKQ_URL="https://localhost:%d/tools/zkq" % port,
+                ZKQ_ZK="127.0.0.1:1",
+                SSL_CERT_FILE=folder + "/cert.pem",
+                no_proxy="*",
+            )
 
             def zkq(*arguments, status=0):
                 done = cluster.zkq(*arguments, seconds=300)
@@ -172,8 +199,11 @@ class Nginx(unittest.TestCase):
 
             with open(folder + "/data", "wb") as file:
                 file.write(os.urandom(200 << 20))
-            write(folder + "/p.yaml", "stages:\n  a: {shell: tail -c +2 data >b, send: data, return: b}\n"
-                                      "  b: {receive: a, shell: exit 3, return: c}\n")
+            write(
+                folder + "/p.yaml",
+                "stages:\n  a: {shell: tail -c +2 data >b, send: data, return: b}\n"
+                "  b: {receive: a, shell: exit 3, return: c}\n",
+            )
             zkq("run", "p.yaml", status=3)
             write(folder + "/p.yaml", read(folder + "/p.yaml").replace("exit 3", "tail -c +2 b >c"))
             zkq("retry", "--reread", "--follow", "last")
@@ -195,7 +225,7 @@ class Nginx(unittest.TestCase):
             port = start_nginx(cluster, web)
             task = web.submit("#!/bin/sh\necho $((6 * 7)) rows | tee report.csv", "?wait=2m&return=report.csv")
             self.assertEqual(task.headers["Location"], "/tools/zkq/v1/tasks/" + task["id"])
-            job, = cluster.submit("--array=1-2", "--name=frames", "true")
+            (job,) = cluster.submit("--array=1-2", "--name=frames", "true")
 
             page.origin = "http://127.0.0.1:%d/tools/zkq" % port
             page.open("/task/%s#L1" % task["id"])

@@ -73,9 +73,15 @@ class Remote:
         self.environment = dict(cluster.environment, ZKQ_ZK=NOWHERE, ZKQ_URL="http://" + self.forwarder.endpoint)
 
     def start(self, *arguments, cwd=None, **variables):
-        return subprocess.Popen(self.cluster.program("zkq") + list(arguments), env=dict(self.environment, **variables),
-                                cwd=cwd or self.cluster.folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                stderr=subprocess.PIPE, text=True)
+        return subprocess.Popen(
+            self.cluster.program("zkq") + list(arguments),
+            env=dict(self.environment, **variables),
+            cwd=cwd or self.cluster.folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
 
     def __call__(self, *arguments, **more):
         return finish(self.start(*arguments, **more))
@@ -157,15 +163,24 @@ class Choice(Case):
     def test_python_uses_the_url(self):
         self.serve()
         self.cluster.store()
-        done = subprocess.run([sys.executable, "-Bc", PYTHON_PROGRAM], env=dict(self.zkq.environment, **python_environment()),
-                              cwd=self.cluster.folder, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [sys.executable, "-Bc", PYTHON_PROGRAM],
+            env=dict(self.zkq.environment, **python_environment()),
+            cwd=self.cluster.folder,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         self.assertEqual((done.returncode, done.stdout), (0, "6888896\n[1, 3000000]\n"), done.stderr)
 
     def test_files_cannot_choose_the_url(self):
         self.serve(workers=0)
-        for name, text in (("a.sh", "#!/bin/sh\n#ZKQ --url=https://%s\n"), ("b.sh", "#!/bin/sh\n#ZKQ --ca-file=%s\n"),
-                           ("a.yaml", "url: https://%s\nstages: {a: {shell: 'true'}}\n"),
-                           ("b.yaml", "stages: {a: {shell: 'true', url: 'https://%s'}}\n")):
+        for name, text in (
+            ("a.sh", "#!/bin/sh\n#ZKQ --url=https://%s\n"),
+            ("b.sh", "#!/bin/sh\n#ZKQ --ca-file=%s\n"),
+            ("a.yaml", "url: https://%s\nstages: {a: {shell: 'true'}}\n"),
+            ("b.yaml", "stages: {a: {shell: 'true', url: 'https://%s'}}\n"),
+        ):
             write(self.cluster.folder + "/" + name, text % NOWHERE, 0o755)
             self.assertIn(self.zkq("submit", "./" + name)[0], (64, 65), name)
         self.assertEqual(self.list_tasks(), [])
@@ -179,10 +194,20 @@ class Trust(Case):
         url = "https://localhost:%d" % secure.port
         self.expect(self.zkq("ping", ZKQ_URL=url), 78, "--ca-file")
         self.expect(self.zkq("ping", ZKQ_URL=url, SSL_CERT_FILE="cert.pem"), 0)
-        self.expect(self.zkq("ping", "--ca-file=cert.pem", ZKQ_URL=url.replace("//", "//other.")), 78, "other.localhost")
+        self.expect(
+            self.zkq("ping", "--ca-file=cert.pem", ZKQ_URL=url.replace("//", "//other.")), 78, "other.localhost"
+        )
         self.expect(self.zkq("ping", "--ca-file=missing.pem", ZKQ_URL=url), 78, "missing.pem")
-        for refused in ("http://192.0.2.1", "http://localhost.example.org", "http://127.0.0.1.example.org",
-                        "http://127.0.0.1:1@192.0.2.1", "http://[::1]@192.0.2.1", "ftp://localhost", "localhost", "https://"):
+        for refused in (
+            "http://192.0.2.1",
+            "http://localhost.example.org",
+            "http://127.0.0.1.example.org",
+            "http://127.0.0.1:1@192.0.2.1",
+            "http://[::1]@192.0.2.1",
+            "ftp://localhost",
+            "localhost",
+            "https://",
+        ):
             self.expect(self.zkq("ping", ZKQ_URL=refused), 78, "cannot use the URL")
 
         class Proxy(http.server.BaseHTTPRequestHandler):
@@ -210,7 +235,7 @@ class Trust(Case):
             proxy = "http://127.0.0.1:%d" % port
             self.expect(self.zkq("ping", ZKQ_URL=proxy), 78, "redirects are not followed")
             self.expect(self.zkq("ping", "--ca-file=cert.pem", ZKQ_URL=url, https_proxy=proxy, no_proxy="x"), 0)
-            self.expect(self.zkq("ping", http_proxy=proxy, no_proxy="x"), 0)    # it must not see the key
+            self.expect(self.zkq("ping", http_proxy=proxy, no_proxy="x"), 0)  # it must not see the key
         self.assertEqual(requests, ["/v1/calls/cluster.ping", "localhost:%d" % secure.port])
 
     @stories.sanitized
@@ -218,29 +243,48 @@ class Trust(Case):
         """Gives every parameter of every method the path of a file, or a descriptor of the server."""
         self.serve(workers=0)
         self.cluster.store()
-        self.cluster.submit("true")     # so that the queue cannot be removed
+        self.cluster.submit("true")  # so that the queue cannot be removed
         directory, piece = self.cluster.folder + "/private", b"a stored piece"
         path, sha256 = directory + "/file", hashlib.sha256(piece).hexdigest()
         write(path, "#!/bin/sh\n", 0o755)
         self.web("PUT", "/v1/queues/default/pieces/" + sha256, piece, None)
         libc = ctypes.CDLL(None)
         events = self.enterContext(open(libc.inotify_init1(os.O_NONBLOCK), "rb", buffering=0))
-        libc.inotify_add_watch(events.fileno(), directory.encode(), 0xfff)
+        libc.inotify_add_watch(events.fileno(), directory.encode(), 0xFFF)
         task = {"argv": [path], "stdout": path, "cwd": directory, "hold": True}
-        others = [dict(task, **{name: value}) for name in ("send", "files", "script", "stdin", "env_file")
-                  for value in (path, [path])]
-        values = {"string": [path], "integer": [2], "object": [task, {"tasks": [task]}, *others],
-                  "array": [[path], [{"path": path}], [task], *([other] for other in others)]}
-        valid = {"task": task, "sha256": sha256, "fd": 2, "queue": "default", "name": "x", "id": "default.0.aaaaaaaaaaaa",
-                 "job": {"tasks": [task]}, "tasks": [task], "max": 1}
+        others = [
+            dict(task, **{name: value})
+            for name in ("send", "files", "script", "stdin", "env_file")
+            for value in (path, [path])
+        ]
+        values = {
+            "string": [path],
+            "integer": [2],
+            "object": [task, {"tasks": [task]}, *others],
+            "array": [[path], [{"path": path}], [task], *([other] for other in others)],
+        }
+        valid = {
+            "task": task,
+            "sha256": sha256,
+            "fd": 2,
+            "queue": "default",
+            "name": "x",
+            "id": "default.0.aaaaaaaaaaaa",
+            "job": {"tasks": [task]},
+            "tasks": [task],
+            "max": 1,
+        }
         requests = {method: schema.schema_of(method, "request") for method in schema.OPERATIONS}
         self.assertLess({"task.attach", "input.get", "job.submit"}, set(requests))
 
         def call(method, request):
             request = dict(request, timeout_seconds=0.05)
             watch = {"method": method, "request": request}
-            for route, body in ((method, request), ("calls/" + method, "C 0 %s\n" % json.dumps(request)),
-                                ("calls/cluster.watch", "C 0 %s\n" % json.dumps(watch))):
+            for route, body in (
+                (method, request),
+                ("calls/" + method, "C 0 %s\n" % json.dumps(request)),
+                ("calls/cluster.watch", "C 0 %s\n" % json.dumps(watch)),
+            ):
                 with contextlib.closing(self.web.send("POST", "/v1/" + route, body)) as connection:
                     connection.getresponse().readline()
 
@@ -276,6 +320,7 @@ class ForgedReplies(Case):
 
             def log_message(self, *_):
                 pass
+
         return "http://127.0.0.1:%d" % self.enterContext(listen(Relay))
 
     def test_server_chooses_no_stored_pattern(self):
@@ -311,8 +356,10 @@ class ForgedReplies(Case):
         self.serve()
         folder, changes = self.cluster.folder, {}
         url = self.relay(changes)
-        write(folder + "/p.yaml",
-              "stages: {a: {items: [x], env: {OUT: 'resul{}'}, return: $OUT, shell: 'printf task >$OUT; : {}'}}")
+        write(
+            folder + "/p.yaml",
+            "stages: {a: {items: [x], env: {OUT: 'resul{}'}, return: $OUT, shell: 'printf task >$OUT; : {}'}}",
+        )
         write(folder + "/victim", "mine")
         self.expect(self.zkq("run", "p.yaml", ZKQ_URL=url), 0)
         self.assertEqual(read(folder + "/resulx"), "task")
@@ -342,9 +389,19 @@ class ForgedReplies(Case):
             self.assertIn(message, errors)
             self.assertEqual([name for _, _, names in os.walk(home) for name in names], [], new)
 
-        for old, new in (("out/a", "out/../../a"), ("out/a", home + "/a"), ("out/a", "out/b"), ("out/a", "out/c"),
-                         ("out/b", "out/a/b"), ('"mode":420', '"mode":2541'), ('"mode":493', '"mode":1023'),
-                         ('"file"', '"link"'), ('"type"', '"other"'), ('"path"', '"other"'), ('"size":2', '"size":-2')):
+        for old, new in (
+            ("out/a", "out/../../a"),
+            ("out/a", home + "/a"),
+            ("out/a", "out/b"),
+            ("out/a", "out/c"),
+            ("out/b", "out/a/b"),
+            ('"mode":420', '"mode":2541'),
+            ('"mode":493', '"mode":1023'),
+            ('"file"', '"link"'),
+            ('"type"', '"other"'),
+            ('"path"', '"other"'),
+            ('"size":2', '"size":-2'),
+        ):
             refused(old, new, "invalid list of files", "get", "--trust-file", task)
         refused("out/a", "out/../../a", "invalid list of files", "run", *command)
         refused('"out', '"bin', "was not requested", "run", "--array=1", *command)
@@ -371,7 +428,9 @@ class Limits(Case):
         self.serve(workers=0)
         write(self.cluster.folder + "/commands", "".join("echo %d\n" % number for number in range(5000)))
         variables = ["--env=V%d=1" % number for number in range(1000)]
-        outcome = self.zkq("submit", "--url", self.web.url, "--timeout=2m", "--dry-run", "--commands=commands", *variables)
+        outcome = self.zkq(
+            "submit", "--url", self.web.url, "--timeout=2m", "--dry-run", "--commands=commands", *variables
+        )
         self.expect(outcome, 65, "if it goes through zkq-web, raise the server's --max-body")
 
 
@@ -387,13 +446,16 @@ class Outages(Case):
     def test_lost_reply(self):
         self.serve(workers=0)
         for name, options in ("task", ()), ("job", ("--array=1-3",)):
-            status, output, errors = self.lose_reply(("submit", "--json", *options, "--name", name, "--shell=true"),
-                                                     lambda: self.list_tasks("-n", name))
+            status, output, errors = self.lose_reply(
+                ("submit", "--json", *options, "--name", name, "--shell=true"), lambda: self.list_tasks("-n", name)
+            )
             self.assertEqual((status, len(self.list_tasks("-n", name))), (0, 1), errors)
             self.assertIn(self.list_tasks("-n", name)[0]["id"], output)
             self.assertIn('"existed":false', output)
         self.cluster.zkq("cron", "set", "yearly", "--at=0 0 1 1 *", "--", "true")
-        self.expect(self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown")
+        self.expect(
+            self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown"
+        )
         self.assertEqual(len(self.list_tasks("-n", "yearly")), 1)
 
     def test_connection_is_closed_within_the_header(self):
@@ -411,8 +473,13 @@ class Outages(Case):
             url = "http://127.0.0.1:%d" % port
             for length in range(0, len(header) + 1, 6):
                 self.expect(self.zkq("queue", "pause", "q", ZKQ_URL=url), 75, "outcome unknown")
-                self.assertEqual(subprocess.call([sys.executable, "-Bc", program, url],
-                                                 env=dict(self.zkq.environment, **python_environment())), 75, length)
+                self.assertEqual(
+                    subprocess.call(
+                        [sys.executable, "-Bc", program, url], env=dict(self.zkq.environment, **python_environment())
+                    ),
+                    75,
+                    length,
+                )
 
     def test_lost_reply_to_a_batch(self):
         self.serve(workers=0)
@@ -449,10 +516,16 @@ class Outages(Case):
     def test_attempts_end_during_an_outage(self):
         """The outage ends while the last attempt runs, or after it."""
         self.serve()
-        script = "echo one$ZKQ_ATTEMPT; until [ -e %s/{0} ]; do sleep 0.05; done; echo two$ZKQ_ATTEMPT" % self.cluster.folder
+        script = (
+            "echo one$ZKQ_ATTEMPT; until [ -e %s/{0} ]; do sleep 0.05; done; echo two$ZKQ_ATTEMPT" % self.cluster.folder
+        )
         for name in "running", "ended":
-            task, = self.cluster.submit("--retries=2", "--retry-delay=1ms", "--shell", "[ $ZKQ_ATTEMPT = 3 ] || { %s; exit 1; }; %s" % (
-                script.format(name + "1"), script.format(name + "3")))
+            (task,) = self.cluster.submit(
+                "--retries=2",
+                "--retry-delay=1ms",
+                "--shell",
+                "[ $ZKQ_ATTEMPT = 3 ] || { %s; exit 1; }; %s" % (script.format(name + "1"), script.format(name + "3")),
+            )
             logs = self.zkq.start("logs", "--follow", task)
             self.assertEqual(logs.stdout.readline(), "one1\n")
             self.zkq.forwarder.cut()
@@ -483,7 +556,10 @@ class Outages(Case):
         forwarder.pass_on = limit_each_response
         numbers = "".join("%d\n" % n for n in range(1, 300001))
         status, output, errors = self.zkq("run", "-q", "--return=out", "--shell=seq 300000 | tee out; seq 300000 >&2")
-        self.assertTrue((status, output, errors, read(self.cluster.folder + "/out")) == (0, numbers, numbers, numbers), errors[-300:])
+        self.assertTrue(
+            (status, output, errors, read(self.cluster.folder + "/out")) == (0, numbers, numbers, numbers),
+            errors[-300:],
+        )
         limit = 10000
         write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 2s\n")
         self.expect(self.zkq("get", "-c", "zkq.conf", "--directory=again", "last"), 69, "no reply from")
@@ -531,11 +607,11 @@ class Outages(Case):
 
     def test_watch_resumes(self):
         self.serve(workers=0)
-        before, = self.cluster.submit("true")
+        (before,) = self.cluster.submit("true")
         with self.zkq.start("status", "--watch=100ms", "--json") as watch:
             self.assertIn(before, watch.stdout.readline())
             self.zkq.restart(Web.kill)
-            after, = self.cluster.submit("true")
+            (after,) = self.cluster.submit("true")
             self.assertTrue(any(after in line for line in watch.stdout))
             watch.terminate()
             self.assertIn("the connection is lost", watch.stderr.read())
@@ -543,7 +619,7 @@ class Outages(Case):
     def test_calls_that_cannot_resume(self):
         """A repetition would show other lines, or would miss a task that has failed during the outage."""
         self.serve()
-        task, = self.cluster.submit("--shell", gated(self.cluster, "echo one", "echo two; exit 3"))
+        (task,) = self.cluster.submit("--shell", gated(self.cluster, "echo one", "echo two; exit 3"))
         logs = self.zkq.start("logs", "--follow", "--lines=1", task)
         self.assertEqual(logs.stdout.readline(), "one\n")
         self.zkq.restart(Web.kill)
@@ -564,14 +640,18 @@ class Outages(Case):
         logs = self.zkq.start("logs", "-c", "zkq.conf", "last")
         self.assertEqual(logs.stdout.readline(), "1\n")
         self.zkq.restart(Web.kill)
-        time.sleep(8)   # a lower bound: longer than the timeout and two heartbeats
+        time.sleep(8)  # a lower bound: longer than the timeout and two heartbeats
         self.assertTrue(self.expect(finish(logs), 0) == "".join("%d\n" % n for n in range(2, 3000001)))
 
     def test_paused_call_is_idle(self):
         self.serve()
-        task, = self.cluster.submit("--shell", gated(self.cluster, "echo one", "true"))
-        subprocess.run([sys.executable, "-Bc", PAUSING_PROGRAM, task], env=dict(self.zkq.environment, **python_environment()),
-                       check=True, timeout=120)
+        (task,) = self.cluster.submit("--shell", gated(self.cluster, "echo one", "true"))
+        subprocess.run(
+            [sys.executable, "-Bc", PAUSING_PROGRAM, task],
+            env=dict(self.zkq.environment, **python_environment()),
+            check=True,
+            timeout=120,
+        )
 
     def test_interrupt_cancels_the_task(self):
         self.serve()
@@ -584,7 +664,7 @@ class Outages(Case):
     def test_lost_cancellation(self):
         """A proxy accepts the whole request although the server is down. Only a complete id is safe to send again."""
         self.serve()
-        task, = self.cluster.submit("--name=sleeper", "sleep", "1000")
+        (task,) = self.cluster.submit("--name=sleeper", "sleep", "1000")
         pass_on, losses = self.zkq.forwarder.pass_on, []
 
         def lose_cancellation(pair, way, data):
@@ -595,7 +675,7 @@ class Outages(Case):
             losses.append((b"", True))
             self.expect(self.zkq("cancel", "--timeout=2m", "--reason=the reason", target), status)
             self.assertEqual(losses, [])
-        task, = self.cluster.submit("sleep", "1000")
+        (task,) = self.cluster.submit("sleep", "1000")
         self.expect(self.lose_reply(("cancel", task), lambda: self.cluster.state(task) == "cancelled"), 0)
 
     def test_interrupt_comes_too_late(self):
@@ -624,7 +704,9 @@ class Outages(Case):
             self.assertEqual(status, 75, errors)
             self.cluster.wait(lambda: self.list_tasks("-n", name), 60, "the request has run")
             self.zkq.forwarder.forward()
-            self.expect(self.zkq(*submit, *shlex.split(re.search("--idempotency-key='.*'", errors)[0])), 0, "already exists")
+            self.expect(
+                self.zkq(*submit, *shlex.split(re.search("--idempotency-key='.*'", errors)[0])), 0, "already exists"
+            )
             self.assertEqual(len(self.list_tasks("-n", name)), 1)
 
     def test_connection_breaks_at_any_byte(self):
@@ -634,14 +716,16 @@ class Outages(Case):
         seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if stories.OPTIONS.all else 1))
         generator, folder, forwarder = random.Random(seed), self.cluster.folder + "/case", self.zkq.forwarder
         data = "".join("%x\n" % generator.getrandbits(64) for _ in range(20000))
-        commands = (("run", "--keep-order", "p.yaml"),
-                    ("run", "--send=data", "--return=out", "--shell=echo x >>%s/ledger; cat data; tac data >out" % folder))
+        commands = (
+            ("run", "--keep-order", "p.yaml"),
+            ("run", "--send=data", "--return=out", "--shell=echo x >>%s/ledger; cat data; tac data >out" % folder),
+        )
 
         def run(command, number):
             shutil.rmtree(folder, ignore_errors=True)
             write(folder + "/p.yaml", PIPELINE.replace("LEDGER", folder + "/ledger"))
             write(folder + "/data", data)
-            write(folder + "/new/%d" % number, data[number:])     # the store does not have its piece yet
+            write(folder + "/new/%d" % number, data[number:])  # the store does not have its piece yet
             status, output, errors = self.zkq(command[0], "--timeout=2m", "--send=new", *command[1:], cwd=folder)
             self.assertEqual(status, 0, errors)
             return output, {name: read(folder + "/" + name) for name in os.listdir(folder) if name != "new"}

@@ -39,8 +39,20 @@ class Notices(unittest.TestCase):
         return self.follow(cluster, cluster.program("zkq") + list(arguments))
 
     def post(self, cluster, web, body):
-        return self.follow(cluster, ["curl", "-sSN", "--noproxy", "*", "-H", "Authorization: Bearer " + web.token,
-                                     "-d", json.dumps(body), web.url + "/v1/queues/default/run"])
+        return self.follow(
+            cluster,
+            [
+                "curl",
+                "-sSN",
+                "--noproxy",
+                "*",
+                "-H",
+                "Authorization: Bearer " + web.token,
+                "-d",
+                json.dumps(body),
+                web.url + "/v1/queues/default/run",
+            ],
+        )
 
     def expect(self, cluster, *cases):
         for client, pattern in cases:
@@ -50,28 +62,42 @@ class Notices(unittest.TestCase):
     def test_attempts_that_cannot_start(self):
         with serve() as (cluster, web):
             retried, missing = {"argv": ["nosuch"], "retries": 99}, "an attempt could not start: .*nosuch.*"
-            self.expect(cluster,
-                        (self.zkq(cluster, "run", "-q", "--restart=always", "nosuch"), missing + "No such file"),
-                        (self.zkq(cluster, "run", "-q", "--retries=99", "nosuch"), missing + "No such file"),
-                        (self.zkq(cluster, "run", "-q", "--retries=99", "--array=1-2", "sh", "-c", "nosuch"), missing),
-                        (self.post(cluster, web, retried), missing), (self.post(cluster, web, {"tasks": [retried]}), missing))
+            self.expect(
+                cluster,
+                (self.zkq(cluster, "run", "-q", "--restart=always", "nosuch"), missing + "No such file"),
+                (self.zkq(cluster, "run", "-q", "--retries=99", "nosuch"), missing + "No such file"),
+                (self.zkq(cluster, "run", "-q", "--retries=99", "--array=1-2", "sh", "-c", "nosuch"), missing),
+                (self.post(cluster, web, retried), missing),
+                (self.post(cluster, web, {"tasks": [retried]}), missing),
+            )
 
     def test_waits_that_do_not_end_by_themselves(self):
         with serve(workers=2) as (cluster, web):
             cluster.submit("--cpus=2", "--restart=always", "--where=worker==w2", "sleep", "1000")
             cluster.wait(lambda: "RUNNING" in cluster.zkq("status").stdout, 30, "the service runs")
-            large, = cluster.submit("--cpus=99", "true")
-            blocked, = cluster.submit("--after", large, "true")
+            (large,) = cluster.submit("--cpus=99", "true")
+            (blocked,) = cluster.submit("--after", large, "true")
             too_large, full = {"argv": ["true"], "cpus": 99}, "worker w2 must have enough free capacity"
             mixed = web.submit({"tasks": [{"argv": ["sleep", "1000"]}, too_large]})["id"]
-            self.expect(cluster,
-                        (self.zkq(cluster, "run", "-q", "--all-workers", "--rolling=1", "true"), full),
-                        (self.post(cluster, web, {"tasks": [TRUE], "all_workers": True, "max_running": 1}), full),
-                        (self.post(cluster, web, {"tasks": [too_large]}), r"waiting because no worker is suitable: start a larger"),
-                        (self.zkq(cluster, "run", "-q", "--where=worker==w2", "true"), r"waiting because all suitable slots are in use"),
-                        (self.zkq(cluster, "run", "-q", "--after", blocked, "true"), large + r", which is waiting because no worker is suitable"),
-                        (self.zkq(cluster, "wait", "--progress", large), r"waiting because no worker is suitable"),
-                        (self.zkq(cluster, "wait", "-q", mixed), r"some members are waiting because no worker is suitable"))
+            self.expect(
+                cluster,
+                (self.zkq(cluster, "run", "-q", "--all-workers", "--rolling=1", "true"), full),
+                (self.post(cluster, web, {"tasks": [TRUE], "all_workers": True, "max_running": 1}), full),
+                (
+                    self.post(cluster, web, {"tasks": [too_large]}),
+                    r"waiting because no worker is suitable: start a larger",
+                ),
+                (
+                    self.zkq(cluster, "run", "-q", "--where=worker==w2", "true"),
+                    r"waiting because all suitable slots are in use",
+                ),
+                (
+                    self.zkq(cluster, "run", "-q", "--after", blocked, "true"),
+                    large + r", which is waiting because no worker is suitable",
+                ),
+                (self.zkq(cluster, "wait", "--progress", large), r"waiting because no worker is suitable"),
+                (self.zkq(cluster, "wait", "-q", mixed), r"some members are waiting because no worker is suitable"),
+            )
 
     def test_failing_members_beside_running_ones(self):
         script = "[ $ZKQ_WORKER = w1 ] || { sleep 0.2; exit 1; }; mkdir $0/once || exec sleep 1000"
@@ -81,16 +107,22 @@ class Notices(unittest.TestCase):
 
     def test_warnings_of_a_successful_run(self):
         with serve(workers=2) as (cluster, web):
+
             def run(body):
                 return web.curl("/v1/queues/default/run", "-d", json.dumps(body)).stdout
 
-            orphan, done = {"argv": ["sh", "-c", "sleep 1000 &"], "kill_grace": 0}, r".*\n(.*\n)*.*: done, exit code 0\n$"
+            orphan, done = {
+                "argv": ["sh", "-c", "sleep 1000 &"],
+                "kill_grace": 0,
+            }, r".*\n(.*\n)*.*: done, exit code 0\n$"
             for body in orphan, {"tasks": [orphan]}:
                 self.assertRegex(run(body), "warning: processes that outlived" + done)
             self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
             cluster.worker("w3", queues="other")
             cluster.ready(3)
-            self.assertRegex(run({"tasks": [TRUE], "all_workers": True}), "warning: skipping worker w3, which is " + done)
+            self.assertRegex(
+                run({"tasks": [TRUE], "all_workers": True}), "warning: skipping worker w3, which is " + done
+            )
 
 
 @stories.sanitized
@@ -98,6 +130,7 @@ class Tasks(unittest.TestCase):
     @stories.short
     def test_script_with_one_curl_command(self):
         with serve() as (cluster, web):
+
             def run(script, query="", *options):
                 return web.curl("/v1/queues/default/run" + query, "--data-binary", "@-", *options, text=script)
 
@@ -120,13 +153,21 @@ class Tasks(unittest.TestCase):
             self.assertEqual(web("GET", earlier).body, b"try 1\n")
             self.assertRegex(run("#!/bin/sh\nkill -9 $$\n").stdout, r"exit code 137\n$")
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
-            self.assertRegex(run("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n").stdout,
-                             r"warning: script: #SBATCH .*\n.*warning: script: SLURM_JOB_ID .*\n(.*\n)*.*done, exit code 0\n$")
-            for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
-                                   ("#!/bin/sh\r\n", "carriage return"), ("\ufeff#!/bin/sh\n", "byte order mark"),
-                                   ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"), ("", "the body is empty"),
-                                   ("#!/bin/sh\ndate\n#ZKQ --cpus=2\n", "#ZKQ"), ("#!/bin/sh\n# zkq --cpus=2\n", "#ZKQ"),
-                                   (json.dumps({"argv": ["sh", "./a"], "files": {"a": "#ZKQ -t 1"}}), "./a: #ZKQ")):
+            self.assertRegex(
+                run("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n").stdout,
+                r"warning: script: #SBATCH .*\n.*warning: script: SLURM_JOB_ID .*\n(.*\n)*.*done, exit code 0\n$",
+            )
+            for script, reason in (
+                ("echo hi\n", "begins with #!"),
+                ("#!/bin/shecho hi", "--data-binary"),
+                ("#!/bin/sh\r\n", "carriage return"),
+                ("\ufeff#!/bin/sh\n", "byte order mark"),
+                ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"),
+                ("", "the body is empty"),
+                ("#!/bin/sh\ndate\n#ZKQ --cpus=2\n", "#ZKQ"),
+                ("#!/bin/sh\n# zkq --cpus=2\n", "#ZKQ"),
+                (json.dumps({"argv": ["sh", "./a"], "files": {"a": "#ZKQ -t 1"}}), "./a: #ZKQ"),
+            ):
                 done = run(script)
                 self.assertEqual(done.returncode, 22)
                 self.assertIn(reason, done.stdout)
@@ -142,8 +183,10 @@ class Tasks(unittest.TestCase):
 
     def test_recipes_require_the_line_of_success(self):
         """Wherever a proxy ends the response of a script that imitates success, no documented recipe passes."""
-        script = ('#!/bin/sh\nline="zkq: task $ZKQ_ID: done, exit code 0"\n'
-                  'printf "%s\\n\\0%s\\nzkq: t" "$line" "$line"\nprintf "%s" "${line#zkq: t}"\nexit 3\n')
+        script = (
+            '#!/bin/sh\nline="zkq: task $ZKQ_ID: done, exit code 0"\n'
+            'printf "%s\\n\\0%s\\nzkq: t" "$line" "$line"\nprintf "%s" "${line#zkq: t}"\nexit 3\n'
+        )
         with serve() as (cluster, web):
             failed = web("POST", "/v1/queues/default/run", script).body
             self.assertEqual(failed.count(b"> zkq: task"), 3)
@@ -155,13 +198,26 @@ class Tasks(unittest.TestCase):
             def count_passes(recipe, body):
                 with open(cluster.folder + "/body", "wb") as file:
                     file.write(body)
-                sizes = {0, len(body), *(match.end() + more for match in re.finditer(rb"exit code \d", body) for more in (0, 1))}
-                loop = ("curl() { head -c $size body; }\nfor size in %s; do\n{ %s\n} >/dev/null && echo passed\ndone"
-                        % (" ".join(map(str, sizes)), recipe))
-                return len(subprocess.run(["sh", "-c", loop], cwd=cluster.folder, capture_output=True, check=False).stdout.split())
+                sizes = {
+                    0,
+                    len(body),
+                    *(match.end() + more for match in re.finditer(rb"exit code \d", body) for more in (0, 1)),
+                }
+                loop = "curl() { head -c $size body; }\nfor size in %s; do\n{ %s\n} >/dev/null && echo passed\ndone" % (
+                    " ".join(map(str, sizes)),
+                    recipe,
+                )
+                return len(
+                    subprocess.run(
+                        ["sh", "-c", loop], cwd=cluster.folder, capture_output=True, check=False
+                    ).stdout.split()
+                )
 
             first, *others = ci_recipes()
-            self.assertEqual({recipe.rpartition(";")[2].strip("\\\n ") for recipe in others}, {first.rpartition(";")[2].strip("\\\n ")})
+            self.assertEqual(
+                {recipe.rpartition(";")[2].strip("\\\n ") for recipe in others},
+                {first.rpartition(";")[2].strip("\\\n ")},
+            )
             # The last newline may be missing.
             self.assertEqual([count_passes(first, body) for body in (failed, cancelled, done)], [0, 0, 2])
 
@@ -185,18 +241,29 @@ class Tasks(unittest.TestCase):
         with serve() as (cluster, web):
             task = web.submit("#!/bin/sh\nseq 50000 | tee out\necho oops >&2\n", "?wait=2m&return=out")["task"]
             path, size = "/v1/tasks/" + task["id"], task["stdout_bytes"]
-            lengths = {"/output": size + 5, "/output?stream=stderr&follow=1": 5, "/output?stream=stdout&from=7": size - 7}
+            lengths = {
+                "/output": size + 5,
+                "/output?stream=stderr&follow=1": 5,
+                "/output?stream=stdout&from=7": size - 7,
+            }
             for route, length in lengths.items():
                 response = web("GET", path + route)
                 self.assertEqual((response.headers["Content-Length"], len(response.body)), (str(length), length))
             self.assertEqual(web("GET", path + "/output?stream=stdout&lines=1").body, b"50000\n")
             response = web("GET", path + "/files")
-            self.assertEqual((response.headers["Content-Length"], response.body[-1024:]), (str(len(response.body)), bytes(1024)))
-            self.assertEqual([(item["path"], item["size"]) for item in web("GET", path + "/manifest")["items"]], [("out", size)])
+            self.assertEqual(
+                (response.headers["Content-Length"], response.body[-1024:]), (str(len(response.body)), bytes(1024))
+            )
+            self.assertEqual(
+                [(item["path"], item["size"]) for item in web("GET", path + "/manifest")["items"]], [("out", size)]
+            )
 
             def find_stored(length):
-                found, = (name for name in glob.glob(cluster.folder + "/**", recursive=True)
-                          if task["id"][-12:] in name and os.path.isfile(name) and os.path.getsize(name) == length)
+                (found,) = (
+                    name
+                    for name in glob.glob(cluster.folder + "/**", recursive=True)
+                    if task["id"][-12:] in name and os.path.isfile(name) and os.path.getsize(name) == length
+                )
                 return found
 
             with open(*glob.glob(cluster.folder + "/*/logs/%s/1.files" % task["id"]), "r+b") as file:
@@ -235,7 +302,9 @@ class Tasks(unittest.TestCase):
             connection = web.send("POST", "/v1/queues/default/run?cpus=999", "#!/bin/sh\ntrue\n")
             response = connection.getresponse()
             response.readline()
-            self.assertRegex(response.readline(), rb"^zkq: task \S+: waiting because no worker is suitable: .*needs 999")
+            self.assertRegex(
+                response.readline(), rb"^zkq: task \S+: waiting because no worker is suitable: .*needs 999"
+            )
             web("POST", response.headers["Location"] + "/cancel")
             self.assertRegex(Response(response).body, rb"never started.*\n.*cancelled, exit code \d+\n$")
             connection.close()
@@ -246,14 +315,21 @@ class Tasks(unittest.TestCase):
             script = "#!/bin/sh\necho broken >&2; exit 1\n"
             for query in [""] * 3 + ["&name=check"] * 3:
                 last = web.submit(script, "?wait=1m" + query)["id"]
-            self.assertEqual([(row["code"], row["count"]) for row in web("POST", "/v1/cluster.overview")["problems"]], [("TaskFailed", 6)])
-            group, = web("POST", "/v1/failure.list")["groups"]
+            self.assertEqual(
+                [(row["code"], row["count"]) for row in web("POST", "/v1/cluster.overview")["problems"]],
+                [("TaskFailed", 6)],
+            )
+            (group,) = web("POST", "/v1/failure.list")["groups"]
             self.assertEqual((group["count"], group["command"][1]), (6, "retry"))
             self.assertEqual(web("GET", "/v1/tasks/%s/output" % last[:-4]).body, b"broken\n")
             web.submit({"defaults": {"script": script}, "tasks": [{"array": "1-2"}]}, "?wait=1m")
             action = web("POST", "/v1/failure.list")["groups"][0]["action"]
-            retried = [item for item in web("POST", "/v1/task.retry", action["request"])["items"] if "error" not in item]
-            self.assertEqual((action["count"], sum(sum(item.get("stages", {"": 1}).values()) for item in retried)), (8, 8))
+            retried = [
+                item for item in web("POST", "/v1/task.retry", action["request"])["items"] if "error" not in item
+            ]
+            self.assertEqual(
+                (action["count"], sum(sum(item.get("stages", {"": 1}).values()) for item in retried)), (8, 8)
+            )
             web.submit(HELD)
             cluster.submit("--hold", "--array=1-5", "true")
             self.assertEqual([row["action"]["count"] for row in web("POST", "/v1/cluster.overview")["manual"]], [6])
@@ -271,30 +347,47 @@ class Tasks(unittest.TestCase):
             web("POST", "/v1/task.submit", {"tasks": [TRUE]}, 400, Idempotency_Key="would be ignored")
             web("POST", "/v1/task.submit", {"tasks": [json.dumps(dict(TRUE, by="someone@else"))]}, 400)
             web.submit(dict(TRUE, env={"A": "x" * 70000}), status=413)
-            dry = web.submit(dict(HELD, mutex="a", secrets=["A"]), "?dry_run=1&mutex=b&secret=B", 200)["items"][0]["task"]
+            dry = web.submit(dict(HELD, mutex="a", secrets=["A"]), "?dry_run=1&mutex=b&secret=B", 200)["items"][0][
+                "task"
+            ]
             self.assertEqual((dry["limits"], dry["secrets"]), ({"a": 1, "b": 1}, ["A", "B"]))
-            dry = web.submit(dict(HELD, env={"A": "1"}), "?dry_run=1&time_limit=10m&env=B=2&limit=db=3", 200)["items"][0]["task"]
+            dry = web.submit(dict(HELD, env={"A": "1"}), "?dry_run=1&time_limit=10m&env=B=2&limit=db=3", 200)["items"][
+                0
+            ]["task"]
             self.assertEqual((dry["time_limit"], dry["env"], dry["limits"]), (600, {"A": "1", "B": "2"}, {"db": 3}))
             self.assertEqual(web.submit(json.dumps(HELD) + '\n{"argv":[]}\n', status=400)["error"]["index"], 1)
             self.assertEqual(len(cluster.live()), 1)
 
             lines = (json.dumps(TRUE) + "\n") * 3
-            ids = [[item["id"] for item in web.submit(lines, status=status, Idempotency_Key="b")["items"]]
-                   for status in (201, 200)]
+            ids = [
+                [item["id"] for item in web.submit(lines, status=status, Idempotency_Key="b")["items"]]
+                for status in (201, 200)
+            ]
             self.assertEqual((len(set(ids[0])), ids[0]), (3, ids[1]))
             partial = web.submit(json.dumps(TRUE) + json.dumps({"argv": ["false"], "idempotency_key": "a"}), status=422)
             self.assertEqual(("id" in partial["items"][0], partial["error"]["index"]), (True, 1))
 
-            job = web.submit({"defaults": {"script": "#!/bin/sh\necho $ZKQ_INDEX\n"}, "tasks": [{"array": "1-3"}]}, "?wait=1m")
+            job = web.submit(
+                {"defaults": {"script": "#!/bin/sh\necho $ZKQ_INDEX\n"}, "tasks": [{"array": "1-3"}]}, "?wait=1m"
+            )
             self.assertEqual((job["size"], job["task"]["state"]), (3, "done"))
             self.assertEqual(web("GET", "/v1/tasks/%s[2]/output" % job["id"]).body, b"2\n")
             web("GET", "/v1/tasks/%s[*]" % job["id"], status=400)
-            job = web.submit({"defaults": {"files": {"in": "shared"}}, "tasks": [{"script": "#!/bin/sh\ncat in\n"}]}, "?wait=1m")
+            job = web.submit(
+                {"defaults": {"files": {"in": "shared"}}, "tasks": [{"script": "#!/bin/sh\ncat in\n"}]}, "?wait=1m"
+            )
             self.assertEqual(web("GET", "/v1/tasks/%s[1]/output" % job["id"]).body, b"shared")
 
             files = {"in/a.txt": "b\na\n", "raw": {"data_base64": "/wA="}}
-            task = web.submit({"script": "#!/bin/sh\n(sort $1; cat raw) >out\n", "args": ["in/a.txt"], "files": files,
-                               "return": ["out"]}, "?wait=1m")
+            task = web.submit(
+                {
+                    "script": "#!/bin/sh\n(sort $1; cat raw) >out\n",
+                    "args": ["in/a.txt"],
+                    "files": files,
+                    "return": ["out"],
+                },
+                "?wait=1m",
+            )
             with tarfile.open(fileobj=io.BytesIO(web("GET", "/v1/tasks/%s/files" % task["id"]).body)) as archive:
                 self.assertEqual(archive.extractfile("out").read(), b"a\nb\n\xff\0")
             web("GET", "/v1/tasks/%s/files" % first["id"], status=404)
@@ -310,12 +403,14 @@ class Tasks(unittest.TestCase):
                 page = web("GET", "/v1/tasks?queue=default&state=held&limit=3" + (cursor and "&cursor=" + cursor))
                 listed += [item["id"] for item in page["items"]]
                 cursor = page.json.get("next_cursor")
-                if len(listed) == 3:    # the cursor outlives its task, and the later pages do not shift
+                if len(listed) == 3:  # the cursor outlives its task, and the later pages do not shift
                     web("POST", "/v1/tasks/%s/cancel" % cursor, {"reason": "test"})
                     self.assertEqual(web("POST", "/v1/tasks/%s/cancel" % cursor, status=409).code, "Ended")
             self.assertEqual(listed, sorted(ids))
             self.assertEqual(web("GET", "/v1/tasks?name=other")["items"], [])
-            self.assertEqual([len(web("GET", "/v1/tasks?%s=2h" % name)["items"]) for name in ("since", "until")], [6, 0])
+            self.assertEqual(
+                [len(web("GET", "/v1/tasks?%s=2h" % name)["items"]) for name in ("since", "until")], [6, 0]
+            )
             web("GET", "/v1/tasks?cursor=zz", status=400)
             self.assertIn("1 to 1000", web("GET", "/v1/tasks?limit=0", status=400)["error"]["message"])
             task = "/v1/tasks/" + listed[0]
@@ -362,7 +457,10 @@ class Tasks(unittest.TestCase):
 
     def test_layouts_of_the_console(self):
         with serve() as (_, web):
-            views = ("worker.list", {"brief": True, "by": "zone"}), ("job.get", {"id": web.submit({"argv": ["true"], "hold": True})["id"]})
+            views = ("worker.list", {"brief": True, "by": "zone"}), (
+                "job.get",
+                {"id": web.submit({"argv": ["true"], "hold": True})["id"]},
+            )
             events = Events(web, *views)
             events.until(lambda: len(events.replies) == 2)
             for replies in events.replies, [web("POST", "/v1/" + method, request) for method, request in views]:
@@ -374,7 +472,12 @@ class Tasks(unittest.TestCase):
         with serve("--max-viewers=2") as (cluster, web):
             task = web.submit(gated(cluster, "echo early", "echo late"))["id"]
             request = {"states": ["held"], "brief": True}
-            first = Events(web, ("task.list", request), ("task.output", {"id": task, "follow": True}), ("task.cancel", {"ids": [task]}))
+            first = Events(
+                web,
+                ("task.list", request),
+                ("task.output", {"id": task, "follow": True}),
+                ("task.cancel", {"ids": [task]}),
+            )
             first.until(lambda: first.output == "early\n" and 0 in first.replies and 2 in first.ends)
             self.assertEqual((first.names[0], first.ends[2]["error"]["code"]), ("status", "Usage"))
             second = Events(web, ("task.list", request))
@@ -417,5 +520,5 @@ class Tasks(unittest.TestCase):
             worker.terminate()
             cut = Response(cut)
             self.assertEqual((cut.status, cut.complete, len(cut.body) < size), (200, False, True))
-            self.assertFalse(web("GET", path).complete)     # only the tail in the result is left
+            self.assertFalse(web("GET", path).complete)  # only the tail in the result is left
             self.assertEqual(web.curl(path, "--http1.0").returncode, 22)

@@ -35,8 +35,11 @@ def check_login(machine):
 
 def check_removed(machine):
     """No unit or drop-in of the worker is left, and logins work."""
-    wait_until(lambda: not machine.run("systemctl list-units --no-legend zkq-shutdown.service zkq-runner.service"), 20,
-               "the units of the worker have stopped")
+    wait_until(
+        lambda: not machine.run("systemctl list-units --no-legend zkq-shutdown.service zkq-runner.service"),
+        20,
+        "the units of the worker have stopped",
+    )
     machine.run("test ! -e /lib/systemd/system/session-.scope.d")
     check_login(machine)
 
@@ -45,15 +48,22 @@ def check_power_off(case, machine, prepare=lambda: None):
     """Powers the machine off. prepare() is called while the tasks run."""
     machine.start_logind()
     machine.run(FINISH_BOOT + TASKS)
-    machine.run("systemd-run -q -p DefaultDependencies=no su - root -c "
-                "'grep -om1 \"session-.*scope\" /proc/self/cgroup > /run/scope; exec sleep infinity'")
-    tasks = [machine.submit("sh /srv/session"), machine.submit("sh /srv/service"),
-             machine.run("zkq submit --at-most-once --shell 'touch /tmp/ready-once; sleep infinity'").strip()]
+    machine.run(
+        "systemd-run -q -p DefaultDependencies=no su - root -c "
+        "'grep -om1 \"session-.*scope\" /proc/self/cgroup > /run/scope; exec sleep infinity'"
+    )
+    tasks = [
+        machine.submit("sh /srv/session"),
+        machine.submit("sh /srv/service"),
+        machine.run("zkq submit --at-most-once --shell 'touch /tmp/ready-once; sleep infinity'").strip(),
+    ]
     machine.run("until [ -s /run/scope ] && [ $(ls /tmp/ready-* | wc -l) = 3 ]; do sleep 0.1; done")
     prepare()
     # This unit stops after the worker and before ZooKeeper. A daemon-reload in prepare() would double its command.
-    machine.run("systemd-run -q -r -p After=zookeeper.service -p Before=zkq-runner.service -p 'ExecStop=/bin/sh -c "
-                "\"(zkq results %s; ls /tmp/had-*) 2>&1 | cat > /dev/console\"' true" % " ".join(tasks))
+    machine.run(
+        "systemd-run -q -r -p After=zookeeper.service -p Before=zkq-runner.service -p 'ExecStop=/bin/sh -c "
+        '"(zkq results %s; ls /tmp/had-*) 2>&1 | cat > /dev/console"\' true' % " ".join(tasks)
+    )
     machine.run("systemctl poweroff", check=False)
     wait_until(lambda: machine.process.poll() is not None, 120, "the machine is down")
 

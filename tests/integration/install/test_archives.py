@@ -37,8 +37,16 @@ class ArchiveCase(unittest.TestCase):
         os.chmod(self.directory, 0o755)
 
     def shell(self, script, status=0):
-        done = subprocess.run(["sh", "-ec", script], cwd=self.directory, stdin=subprocess.DEVNULL, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=HANG_S, check=False)
+        done = subprocess.run(
+            ["sh", "-ec", script],
+            cwd=self.directory,
+            stdin=subprocess.DEVNULL,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            timeout=HANG_S,
+            check=False,
+        )
         self.assertEqual(done.returncode, status, done.stdout)
         return done.stdout
 
@@ -50,22 +58,26 @@ class ArchiveCase(unittest.TestCase):
 class OldSystem(ArchiveCase):
     def check_installation(self, prefix, user):
         """Completes the directory "root" with glibc 2.28, BusyBox, libarchive and Python 3.9, and uses zkq in it."""
-        self.shell(f"""cd root; mkdir -p usr/lib usr/bin etc dev proc; mkdir -m 1777 tmp
+        self.shell(
+            f"""cd root; mkdir -p usr/lib usr/bin etc dev proc; mkdir -m 1777 tmp
             ln -s usr/bin bin; ln -s usr/lib lib64
             cp -a {find_sysroot("x86_64")}/lib64/*.so* usr/lib; rm -f usr/lib/libgcc_s* usr/lib/libstdc++*
             cp /bin/busybox usr/bin; chroot . /bin/busybox --install -s /usr/bin
             printf '%s:/tmp:/bin/sh\\n' root:x:0:0: anna:x:1000:1000: zkq-task:x:900:900: > etc/passwd
-            echo 127.0.0.1 localhost > etc/hosts; cp {HERE}/archive-tour .""")
+            echo 127.0.0.1 localhost > etc/hosts; cp {HERE}/archive-tour ."""
+        )
         # Python's libraries would hide a library that is missing from the archive.
         for program in PROGRAMS:
             self.shell(f"chroot root /lib64/ld-linux-x86-64.so.2 {prefix}/{program} --version")
         self.shell(f"cp -a --remove-destination {find_built('python')}/. root/usr")
         # The root has no Java, so its ZooKeeper server runs outside.
-        output = self.shell(f"""root{prefix}/bin/zkq dev --dispatchers=0 --workers=0 -- \
+        output = self.shell(
+            f"""root{prefix}/bin/zkq dev --dispatchers=0 --workers=0 -- \
             {sys.executable} -B {OLD_KERNEL} linux-4.18 unshare -mpf --kill-child --mount-proc=root/proc sh -ec '
             mount --rbind /dev root/dev
             exec env -i ZKQ_ZK=$ZKQ_ZK ZKQ_AUTH=$ZKQ_AUTH /usr/sbin/chroot --userspec={user} root \
-                /bin/sh /archive-tour {prefix}'""")
+                /bin/sh /archive-tour {prefix}'"""
+        )
         self.assertIn("\ntour completed\n", output)
         return output
 
@@ -98,8 +110,10 @@ class Unpacked(ArchiveCase):
 
     def test_install_copies_only_the_files_of_the_archive(self):
         self.unpack("original")
-        self.shell("""cp -a original 'in use'; mkdir 'in use/keys'; touch 'in use/keys/admin' 'in use/bin/ls'
-            DESTDIR=root 'in use/install'; diff -r --no-dereference original root/opt/zkq""")
+        self.shell(
+            """cp -a original 'in use'; mkdir 'in use/keys'; touch 'in use/keys/admin' 'in use/bin/ls'
+            DESTDIR=root 'in use/install'; diff -r --no-dereference original root/opt/zkq"""
+        )
 
     def test_install_refuses_files_that_others_can_change(self):
         self.unpack("zkq")
@@ -115,8 +129,10 @@ class Systemd(unittest.TestCase):
         with nspawn.Machine() as machine:
             self.assertIn("zkq admin init", machine.run(install))
             servers = machine.zookeeper()
-            machine.run(f"""set -e; zkq admin init --zk={servers}
-                systemctl enable --now zkq-dispatcher zkq-worker zkq-web zkq-store; zkq ping --wait""")
+            machine.run(
+                f"""set -e; zkq admin init --zk={servers}
+                systemctl enable --now zkq-dispatcher zkq-worker zkq-web zkq-store; zkq ping --wait"""
+            )
             self.assertEqual(machine.run("zkq run -q -- id -un"), "zkq-task\n")
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             pids = {unit: machine.pid(unit) for unit in ("zkq-dispatcher", "zkq-store", "zkq-web", "zkq-worker")}
@@ -128,17 +144,28 @@ class Systemd(unittest.TestCase):
             self.assertEqual(machine.end(task), ("done", 1))
             machine.run(remove + " && test -s /etc/zkq/keys/admin")
             self.assertEqual({machine.pid(unit) for unit in pids}, {"0"})
-            self.assertEqual(machine.run("ls -d /opt/zkq* /usr/*bin/zkq* /usr/share/zkq /usr/share/man/*/zkq* "
-                                         "/usr/lib/systemd/system/zkq* /etc/systemd/system/*/zkq*", check=False), "")
+            self.assertEqual(
+                machine.run(
+                    "ls -d /opt/zkq* /usr/*bin/zkq* /usr/share/zkq /usr/share/man/*/zkq* "
+                    "/usr/lib/systemd/system/zkq* /etc/systemd/system/*/zkq*",
+                    check=False,
+                ),
+                "",
+            )
             shutdown.check_removed(machine)
 
-            machine.run(f"""set -e; {install}; zkq admin init --zk={servers}
-                systemctl enable --now zkq-dispatcher zkq-worker""")
+            machine.run(
+                f"""set -e; {install}; zkq admin init --zk={servers}
+                systemctl enable --now zkq-dispatcher zkq-worker"""
+            )
             shutdown.check_power_off(self, machine, lambda: machine.run(install))
 
     def test_install_script(self):
-        self.check_life_cycle("cd /srv && tar xf /opt/build/zkq-*-x86_64.tar.gz && chown -R nobody zkq-* && "
-                              "umask 077 && zkq-*/install", "/opt/zkq/install --remove")
+        self.check_life_cycle(
+            "cd /srv && tar xf /opt/build/zkq-*-x86_64.tar.gz && chown -R nobody zkq-* && "
+            "umask 077 && zkq-*/install",
+            "/opt/zkq/install --remove",
+        )
 
     def test_rpm(self):
         self.check_life_cycle("rpm -U --replacepkgs --nodeps /opt/build/*.rpm", "rpm -e zkq")
@@ -146,6 +173,7 @@ class Systemd(unittest.TestCase):
 
 class Arm64(ArchiveCase):
     """Boots Debian's kernel, because qemu's user mode lacks system calls that the worker requires."""
+
     MODULES = "virtio_ring virtio virtio_mmio failover net_failover virtio_net"
     INIT = f"""#!/bin/busybox sh
         /bin/busybox --install -s /bin
@@ -166,19 +194,24 @@ class Arm64(ArchiveCase):
         self.unpack("root/zkq", "aarch64")
         with open(self.directory + "/root/init", "w", encoding="ascii") as file:
             file.write(self.INIT)
-        self.shell(f"""{download} busybox-static linux-image-cloud-arm64
+        self.shell(
+            f"""{download} busybox-static linux-image-cloud-arm64
             {download} $(dpkg-deb -f linux-image-cloud-arm64_*.deb Depends | grep -o 'linux-image[^ ,]*')
             for package in *.deb; do dpkg-deb -x $package debian; done
             for module in {self.MODULES}; do find debian -name $module.ko -exec cp {{}} root ';'; done
             cd root; mkdir bin dev etc lib64 proc tmp; ln -s lib64 lib; chmod +x init
             cp ../debian/bin/busybox bin; cp -a {find_sysroot("aarch64")}/lib64/*.so* lib64
             echo root:x:0:0::/:/bin/sh > etc/passwd
-            find . | busybox cpio -o -H newc > ../initrd""")
+            find . | busybox cpio -o -H newc > ../initrd"""
+        )
         self.unpack("host")
         # The kernel passes unknown parameters to init as variables. 10.0.2.2 is the host's loopback address.
-        output = self.shell("""host/bin/zkq dev --dispatchers=0 --workers=0 -- sh -c 'exec timeout %d \
+        output = self.shell(
+            """host/bin/zkq dev --dispatchers=0 --workers=0 -- sh -c 'exec timeout %d \
             qemu-system-aarch64 -M virt -cpu cortex-a57 -m 1024 -nographic -no-reboot \
             -netdev user,id=net -device virtio-net-device,netdev=net -kernel debian/boot/vmlinuz-* -initrd initrd \
-            -append "quiet panic=-1 ZKQ_ZK=10.0.2.2:${ZKQ_ZK#*:} ZKQ_AUTH=$ZKQ_AUTH"'""" % (HANG_S // 2))
+            -append "quiet panic=-1 ZKQ_ZK=10.0.2.2:${ZKQ_ZK#*:} ZKQ_AUTH=$ZKQ_AUTH"'"""
+            % (HANG_S // 2)
+        )
         self.assertIn("task on aarch64", output)
         self.assertIn("exit status 0", output)

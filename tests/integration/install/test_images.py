@@ -50,13 +50,27 @@ class Image(unittest.TestCase):
         self.addCleanup(self.podman, "rm", "--all", "--force", "--time=0")
 
     def podman(self, *arguments):
-        return run("podman", "--root=%s/storage" % self.directory, "--storage-driver=overlay", "--runtime=crun",
-                   "--cgroup-manager=cgroupfs", "--events-backend=none", *arguments)
+        return run(
+            "podman",
+            "--root=%s/storage" % self.directory,
+            "--storage-driver=overlay",
+            "--runtime=crun",
+            "--cgroup-manager=cgroupfs",
+            "--events-backend=none",
+            *arguments,
+        )
 
     def container(self, *arguments):
         """Runs a container with the options of zkq-install(7), and those that a nested container needs."""
-        return self.podman("run", "--network=host", "--volume=%s/etc:/etc/zkq" % self.directory, "--cgroups=disabled",
-                           "--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096", *arguments)
+        return self.podman(
+            "run",
+            "--network=host",
+            "--volume=%s/etc:/etc/zkq" % self.directory,
+            "--cgroups=disabled",
+            "--ulimit=nofile=4096:4096",
+            "--ulimit=nproc=4096:4096",
+            *arguments,
+        )
 
     def zkq(self, line):
         return self.container("--rm", "zkq", "sh", "-c", line)
@@ -64,8 +78,15 @@ class Image(unittest.TestCase):
     def test_cluster_in_containers(self):
         """The daemons run in containers, tasks cannot read the key, and "podman stop" lets a task finish."""
         self.podman("import", self.directory + "/base.tar", "localhost/base")
-        self.podman("build", "--isolation=chroot", "--network=host", "--build-arg=BASE=localhost/base", "--tag=zkq",
-                    "--file=%s/etc/packaging/Containerfile" % SOURCE, OPTIONS.build)
+        self.podman(
+            "build",
+            "--isolation=chroot",
+            "--network=host",
+            "--build-arg=BASE=localhost/base",
+            "--tag=zkq",
+            "--file=%s/etc/packaging/Containerfile" % SOURCE,
+            OPTIONS.build,
+        )
         os.mkdir(self.directory + "/etc")
         shutil.copy(SOURCE + "/etc/packaging/debian/zkq.conf", self.directory + "/etc")
         with zkserver.Ensemble() as ensemble:
@@ -75,7 +96,9 @@ class Image(unittest.TestCase):
             self.container("--detach", "--name=worker", "zkq", "zkq-worker", "--name=w1", "--http-address=127.0.0.1")
             port = zkserver.free_port("127.0.0.1")
             self.container("--detach", "--name=web", "zkq", "zkq-web", "--http-address=127.0.0.1:%d" % port)
-            said = self.zkq("zkq ping --wait --timeout=60s && zkq run --shell 'id; touch file; ! cat /etc/zkq/keys/admin'")
+            said = self.zkq(
+                "zkq ping --wait --timeout=60s && zkq run --shell 'id; touch file; ! cat /etc/zkq/keys/admin'"
+            )
             self.assertRegex(said, r"(?s)uid=60900\(zkq-task\) gid=60900.*admin: Permission denied")
             self.assertNotIn("touch", said)
             self.assertNotIn("keeps running as root", self.podman("logs", "worker"))
@@ -85,9 +108,11 @@ class Image(unittest.TestCase):
             wait_until(lambda: "RUNNING" in self.zkq("zkq show " + task), 30, "the task runs")
             self.podman("kill", "--signal=TERM", "worker")
             wait_until(lambda: "drain" in self.podman("logs", "worker"), 20, "the worker drains")
-            open("/proc/%s/root/tmp/go" % self.podman("inspect", "--format={{.State.Pid}}", "worker").strip(), "wb").close()
+            open(
+                "/proc/%s/root/tmp/go" % self.podman("inspect", "--format={{.State.Pid}}", "worker").strip(), "wb"
+            ).close()
             self.assertEqual(self.podman("wait", "worker"), "0\n")
-            item, = json.loads(self.zkq("zkq show --json " + task))["items"]
+            (item,) = json.loads(self.zkq("zkq show --json " + task))["items"]
             self.assertEqual((item["state"], item["attempt"]), ("done", 1))
 
 
@@ -102,23 +127,40 @@ class Debian13(unittest.TestCase):
             run("mount", "--rbind", "/" + name, "%s/%s" % (root, name))
         for name in "zkq", "debian12":
             os.mkdir("%s/opt/%s" % (root, name))
-        run("sh", "-c", 'tar c --exclude=./.git --exclude="./build*" --exclude=./autom4te.cache . | tar x -C "$0"',
-            root + "/opt/zkq", cwd=SOURCE)
+        run(
+            "sh",
+            "-c",
+            'tar c --exclude=./.git --exclude="./build*" --exclude=./autom4te.cache . | tar x -C "$0"',
+            root + "/opt/zkq",
+            cwd=SOURCE,
+        )
         run("cp", *glob.glob(OPTIONS.build + "/*.deb"), root + "/opt/debian12")
         shutil.copy("/etc/hosts", root + "/etc")
 
         def shell(line):
-            return run("chroot", root, "sh", "-ec", line, env={
-                "PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
-                "DEB_BUILD_OPTIONS": "noopt noautodbgsym"})
+            return run(
+                "chroot",
+                root,
+                "sh",
+                "-ec",
+                line,
+                env={
+                    "PATH": "/usr/sbin:/usr/bin",
+                    "HOME": "/root",
+                    "DEBIAN_FRONTEND": "noninteractive",
+                    "DEB_BUILD_OPTIONS": "noopt noautodbgsym",
+                },
+            )
 
         def install_and_run(directory):
             shell("apt-get install -qy --no-install-recommends --allow-downgrades --reinstall %s/*.deb" % directory)
             self.assertRegex(shell("zkq dev -- zkq run -q -- cat /etc/debian_version"), re.compile(r"^13\.", re.M))
             shell("zkq-web --version; id zkq-task")
 
-        shell("printf '#!/bin/sh\\nexit 101\\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; "
-              "sh /opt/zkq/etc/packaging/install-packages run")
+        shell(
+            "printf '#!/bin/sh\\nexit 101\\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; "
+            "sh /opt/zkq/etc/packaging/install-packages run"
+        )
         install_and_run("/opt/debian12")
         shell("nice -n 19 sh /opt/zkq/etc/package /opt/debian13")
         install_and_run("/opt/debian13")

@@ -28,20 +28,25 @@ class Packages(unittest.TestCase):
         # Triggers of man-db take longer than all the rest; and there may be a policy that forbids all services.
         machine.run("rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update")
         install, _, others = nspawn.readme("## Installation")[0].partition("\n")
-        said = machine.run("apt() { apt-get -qy \"$@\"; }; cd %s && %s" % (packages, install))
+        said = machine.run('apt() { apt-get -qy "$@"; }; cd %s && %s' % (packages, install))
         self.assertIn("sudo zkq admin init --zk=", said)
         for unit in "zkq-dispatcher", "zkq-worker":
             machine.run("systemctl start %s; journalctl --sync" % unit)
             self.assertEqual(machine.run("systemctl is-active %s" % unit, check=False), "inactive\n")
             self.assertIn("/etc/zkq/zkq.conf", machine.run("journalctl -u %s" % unit))
         self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
-        self.assertEqual(machine.run("systemctl is-enabled zkq-store; systemctl is-active zkq-store", check=False), "disabled\ninactive\n")
+        self.assertEqual(
+            machine.run("systemctl is-enabled zkq-store; systemctl is-active zkq-store", check=False),
+            "disabled\ninactive\n",
+        )
         return others
 
     def start(self, machine, packages, servers=None):
         """Does what the README says, and returns the ZooKeeper servers. By default, starts one."""
         servers = servers or machine.zookeeper()
-        self.assertIn("Linux", machine.run("set -e\n" + self.install(machine, packages).replace(nspawn.SERVERS, servers)))
+        self.assertIn(
+            "Linux", machine.run("set -e\n" + self.install(machine, packages).replace(nspawn.SERVERS, servers))
+        )
         return servers
 
     def check_console(self, machine, task):
@@ -64,7 +69,9 @@ class Packages(unittest.TestCase):
         """The Python package finds the library and the configuration, and pytest finds its fixtures."""
         program = "import zkq; print(zkq.Executor(cpus=0.1).submit(pow, 2, 10).result())"
         self.assertEqual(machine.run("/usr/bin/python3 -c '%s'" % program), "1024\n")
-        self.assertIn("zkq_client", machine.run("mkdir /run/empty; cd /run/empty; /usr/bin/python3 -m pytest --fixtures"))
+        self.assertIn(
+            "zkq_client", machine.run("mkdir /run/empty; cd /run/empty; /usr/bin/python3 -m pytest --fixtures")
+        )
 
     def test_install_upgrade_remove_purge(self):
         """Nothing starts until servers are configured. Running tasks survive an upgrade, and removal waits for them. A
@@ -72,7 +79,10 @@ class Packages(unittest.TestCase):
         with nspawn.Machine() as machine:
             servers = self.start(machine, "/opt/build")
             self.assertIn("/var/lib/zkq-task\n", machine.run("zkq run -q --shell 'touch file && rm file && pwd'"))
-            self.assertIn("zkq-task\n", machine.run("cd /run; printf '#!/bin/sh\\nid -un >name' >job; zkq run --return name ./job; cat name"))
+            self.assertIn(
+                "zkq-task\n",
+                machine.run("cd /run; printf '#!/bin/sh\\nid -un >name' >job; zkq run --return name ./job; cat name"),
+            )
 
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             self.check_console(machine, task)
@@ -87,7 +97,11 @@ class Packages(unittest.TestCase):
             self.check_python(machine)
             with tempfile.TemporaryFile("w+") as said:
                 removal = subprocess.Popen(machine.command("dpkg --remove zkq-worker"), stdout=said, stderr=said)
-                wait_until(lambda: "draining" in machine.run("systemctl show -P StatusText zkq-worker"), 20, "the worker drains")
+                wait_until(
+                    lambda: "draining" in machine.run("systemctl show -P StatusText zkq-worker"),
+                    20,
+                    "the worker drains",
+                )
                 shutdown.check_login(machine)
                 self.assertIn("RUNNING", machine.run("zkq show " + task))
                 machine.run("touch /run/go")
@@ -98,12 +112,24 @@ class Packages(unittest.TestCase):
             shutdown.check_removed(machine)
 
             key = machine.run("cut -d: -f2- /etc/zkq/keys/admin").strip()
-            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
+            self.assertIn(
+                "/etc/zkq/keys",
+                machine.run(
+                    "dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"
+                ),
+            )
             machine.run("test -s /var/lib/zkq-store/id && rm -r /var/lib/zkq-store")
-            self.assertEqual(machine.run("find /etc/zkq /var/lib/zkq* -type f | sort", check=False),
-                             "/etc/zkq/keys/admin\n/etc/zkq/keys/read\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n")
-            self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
-                                                "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
+            self.assertEqual(
+                machine.run("find /etc/zkq /var/lib/zkq* -type f | sort", check=False),
+                "/etc/zkq/keys/admin\n/etc/zkq/keys/read\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n",
+            )
+            self.assertIn(
+                "queues",
+                machine.run(
+                    '/usr/bin/python3 -c \'import kazoo.client as k; c = k.KazooClient("%s"); c.start(); '
+                    'c.add_auth("digest", "%s"); print(c.get_children("/zkq"))\'' % (servers, key)
+                ),
+            )
 
     def test_tasks_stop_first_at_shutdown(self):
         with nspawn.Machine() as machine:
@@ -115,10 +141,24 @@ class Packages(unittest.TestCase):
 
         On head, the name of the ZooKeeper server is a loopback address, as Debian sets it up, and there is no default
         route. The store must still announce an address that node can use."""
-        subprocess.run("ip link add lan netns {} type veth peer lan netns {}".format(head.first(), node.first()).split(), check=True)
-        for machine, name, address, server in (head, "head", "192.0.2.1", "127.0.1.1"), (node, "node", "192.0.2.2", "192.0.2.1"):
-            machine.run("hostname %s && ip address add %s/24 dev lan && ip link set lan up && echo %s head >> /etc/hosts" % (name, address, server))
-        head.run("systemd-run -q --socket-property=ListenStream=0.0.0.0:2181 /lib/systemd/systemd-socket-proxyd " + head.zookeeper())
+        subprocess.run(
+            "ip link add lan netns {} type veth peer lan netns {}".format(head.first(), node.first()).split(),
+            check=True,
+        )
+        for machine, name, address, server in (head, "head", "192.0.2.1", "127.0.1.1"), (
+            node,
+            "node",
+            "192.0.2.2",
+            "192.0.2.1",
+        ):
+            machine.run(
+                "hostname %s && ip address add %s/24 dev lan && ip link set lan up && echo %s head >> /etc/hosts"
+                % (name, address, server)
+            )
+        head.run(
+            "systemd-run -q --socket-property=ListenStream=0.0.0.0:2181 /lib/systemd/systemd-socket-proxyd "
+            + head.zookeeper()
+        )
         self.start(head, "/opt/build", "head:2181")
         self.install(node, "/opt/build")
         files = head.run("tar c -C /etc zkq/zkq.conf zkq/keys/worker | base64")
@@ -133,19 +173,30 @@ class Packages(unittest.TestCase):
             self.assertIn("/var/lib/zkq-store at 192.0.2.1:9796", head.run("systemctl show -P StatusText zkq-store"))
             head.run("systemd-analyze security --threshold=15 zkq-store")
             self.assertEqual(head.run("stat -c %%U /proc/%s" % head.pid("zkq-store")), "zkq-store\n")
-            self.assertEqual(head.run("runuser -u zkq-store -- find /etc/zkq/keys -type f -readable"), "/etc/zkq/keys/store\n")
+            self.assertEqual(
+                head.run("runuser -u zkq-store -- find /etc/zkq/keys -type f -readable"), "/etc/zkq/keys/store\n"
+            )
 
-            head.run("mkdir project; head -c 300k /dev/urandom > project/code; seq 2700000 > orders.csv; "
-                     "printf '#!/bin/sh\\nsha256sum project/code orders.csv > report; seq 30000' > report.sh")
+            head.run(
+                "mkdir project; head -c 300k /dev/urandom > project/code; seq 2700000 > orders.csv; "
+                "printf '#!/bin/sh\\nsha256sum project/code orders.csv > report; seq 30000' > report.sh"
+            )
             task = head.run("zkq submit -w --send project --send orders.csv --return report ./report.sh").strip()
-            head.run("head -c 200M /dev/urandom > model; cksum model > sum; "
-                     "zkq run --send model --send sum --array 1-200 --shell 'cksum model | cmp - sum'", seconds=900)
+            head.run(
+                "head -c 200M /dev/urandom > model; cksum model > sum; "
+                "zkq run --send model --send sum --array 1-200 --shell 'cksum model | cmp - sum'",
+                seconds=900,
+            )
 
             # The worker's disk is erased, and the store moves to another directory.
             node.run("dpkg --purge zkq-worker")
             head.run("systemctl stop zkq-store; mv /var/lib/zkq-store /srv/store")
-            self.assertIn("reset-store", head.run("systemctl start zkq-store || { journalctl --sync; journalctl -u zkq-store; }"))
-            head.run("printf '[store]\\ndirectory = /srv/store\\n' >> /etc/zkq/zkq.conf; systemctl start zkq-store zkq-worker")
+            self.assertIn(
+                "reset-store", head.run("systemctl start zkq-store || { journalctl --sync; journalctl -u zkq-store; }")
+            )
+            head.run(
+                "printf '[store]\\ndirectory = /srv/store\\n' >> /etc/zkq/zkq.conf; systemctl start zkq-store zkq-worker"
+            )
             head.run("zkq get {0}; sha256sum -c report; zkq logs {0} > log; seq 30000 | cmp - log".format(task))
             head.run("zkq run --receive %s --send project --send orders.csv -- sha256sum -c report" % task)
 
@@ -157,7 +208,11 @@ class Packages(unittest.TestCase):
                 job = head.run("zkq submit --file etl.yaml").strip()
                 head.run("zkq wait %s/parts" % job)
                 node.run("ip link set lan down")
-            head.run("systemctl start zkq-worker; zkq wait {0}; zkq get {0}/merge; seq 3000000 | tr 0 x | cmp - merged".format(job))
+            head.run(
+                "systemctl start zkq-worker; zkq wait {0}; zkq get {0}/merge; seq 3000000 | tr 0 x | cmp - merged".format(
+                    job
+                )
+            )
 
     def test_upgrade_and_downgrade_under_load(self):
         """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one
@@ -171,14 +226,20 @@ class Packages(unittest.TestCase):
             machine.run("for one in /opt/build/older/*.deb; do dpkg -x $one /opt/older; done")
             for one in "dispatcher --name=old", "worker --name=old --state-dir=/var/lib/old":
                 machine.run("systemd-run -q /opt/older/usr/sbin/zkq-" + one)
-            wait_until(lambda: machine.run("zkq worker list --no-header").count("\n") == 2, 20, "both workers are there")
+            wait_until(
+                lambda: machine.run("zkq worker list --no-header").count("\n") == 2, 20, "both workers are there"
+            )
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             # 127: while a downgrade unpacks, the command may have a library that is too old for it.
-            machine.run("systemd-run -q --unit=load sh -c 'until [ -e /run/over ]; do "
-                        "zkq submit -w -- sleep 0.1 >> /run/ids || [ $? = 127 ] || echo refused >> /run/ids; done'")
+            machine.run(
+                "systemd-run -q --unit=load sh -c 'until [ -e /run/over ]; do "
+                "zkq submit -w -- sleep 0.1 >> /run/ids || [ $? = 127 ] || echo refused >> /run/ids; done'"
+            )
             # Both clients run a task on both workers.
-            everywhere = ("zkq ping --wait && zkq submit --all-workers --wait true && LD_LIBRARY_PATH=$(dirname "
-                          "$(find /opt/older -name libzkq.so.0)) /opt/older/usr/bin/zkq submit --all-workers --wait true")
+            everywhere = (
+                "zkq ping --wait && zkq submit --all-workers --wait true && LD_LIBRARY_PATH=$(dirname "
+                "$(find /opt/older -name libzkq.so.0)) /opt/older/usr/bin/zkq submit --all-workers --wait true"
+            )
             versions = set()
             for packages in "/opt/build", "/opt/build/older", "/opt/build":
                 machine.run("dpkg -i %s/*.deb" % packages)
@@ -187,6 +248,8 @@ class Packages(unittest.TestCase):
                 # The other dispatcher leads now.
                 machine.run("systemctl restart zkq-dispatcher && %s && zkq run -- true" % everywhere)
             self.assertEqual(len(versions), 2)
-            machine.run("touch /run/over /run/go; while systemctl -q is-active load; do sleep 0.1; done; xargs zkq wait < /run/ids")
+            machine.run(
+                "touch /run/over /run/go; while systemctl -q is-active load; do sleep 0.1; done; xargs zkq wait < /run/ids"
+            )
             self.assertEqual(machine.end(task), ("done", 1))
             machine.run("/opt/build/audit /tmp/zkq-zk-*/zk1/version-2")

@@ -40,8 +40,29 @@ class Machine(nspawn.Machine):
     def type(self, line):
         """Runs a command line with the real sudo, and returns its output. Only apt can reach the outside."""
         network = [] if is_apt(line) else ["-n"]
-        return images.run("nsenter", "-t", self.first(), *network, "-m", "-u", "-i", "-p", "-r", "-w", "env", "-i", "HOME=/root",
-                          "PATH=/usr/sbin:/usr/bin", "bash", "-eo", "pipefail", "-c", "cd\n" + line, input="", timeout=INSTALL_SECONDS)
+        return images.run(
+            "nsenter",
+            "-t",
+            self.first(),
+            *network,
+            "-m",
+            "-u",
+            "-i",
+            "-p",
+            "-r",
+            "-w",
+            "env",
+            "-i",
+            "HOME=/root",
+            "PATH=/usr/sbin:/usr/bin",
+            "bash",
+            "-eo",
+            "pipefail",
+            "-c",
+            "cd\n" + line,
+            input="",
+            timeout=INSTALL_SECONDS
+        )
 
     def follow(self, session):
         """Types the commands of a display, and returns their output. Apart from apt, they share one shell."""
@@ -59,7 +80,7 @@ def displays(title):
 
 def installation_step(beginning):
     found, _ = manpages.samples_of(SOURCE + "/man/zkq-install.7.md")
-    text, = (one.text for one in found if one.text.startswith(beginning))
+    (text,) = (one.text for one in found if one.text.startswith(beginning))
     return text
 
 
@@ -67,8 +88,14 @@ def installation_step(beginning):
 class Pristine(unittest.TestCase):
     def test_instructions(self):
         base = tempfile.mkdtemp() + "/root"
-        images.create_root("bookworm", base, "--include=systemd-sysv,sudo", '--aptopt=APT::Install-Recommends "false"',
-                           '--aptopt=APT::Get::Assume-Yes "true"', "--skip=cleanup/apt/lists")
+        images.create_root(
+            "bookworm",
+            base,
+            "--include=systemd-sysv,sudo",
+            '--aptopt=APT::Install-Recommends "false"',
+            '--aptopt=APT::Get::Assume-Yes "true"',
+            "--skip=cleanup/apt/lists",
+        )
         images.run("sh", "-c", 'cp "$0"/*.deb "$1/root"', stories.OPTIONS.build, base)
         first_machine = installation_step("sudo apt install ./")
         self.assertEqual(first_machine + "\n", nspawn.readme("## Installation")[0])
@@ -86,9 +113,11 @@ class Pristine(unittest.TestCase):
                 node.type("echo %s | base64 -d | sh -c %s" % (head.type(pack + "| base64 -w0"), remote))
                 self.assertEqual(node.services(), ["zkq-runner", "zkq-shutdown", "zkq-worker"])
 
-            with head, node:    # after a reboot
-                self.assertEqual(head.services(),
-                                 ["zkq-dispatcher", "zkq-runner", "zkq-shutdown", "zkq-store", "zkq-web", "zkq-worker"])
+            with head, node:  # after a reboot
+                self.assertEqual(
+                    head.services(),
+                    ["zkq-dispatcher", "zkq-runner", "zkq-shutdown", "zkq-store", "zkq-web", "zkq-worker"],
+                )
                 self.assertEqual(node.services(), ["zkq-runner", "zkq-shutdown", "zkq-worker"])
                 head.run("systemctl reload zkq-dispatcher zkq-store zkq-web && systemctl stop zkq-worker")
                 head.save("/root/words.txt", "b\na\n")
@@ -121,15 +150,19 @@ class Pristine(unittest.TestCase):
         node.follow(setup)
         # A user namespace can mount these file systems only if they are fully visible somewhere, as on a real machine.
         node.run("mkdir /run/proc /run/sys && mount -t proc none /run/proc && mount -t sysfs none /run/sys")
-        head.type("zkq run --shell 'tar ch /bin/sort $(ldd /bin/sort | grep -o \"/[^ ]*\") |"
-                  "podman --cgroup-manager=cgroupfs import -q - registry.example.org/team/tools:1.4'")
+        head.type(
+            'zkq run --shell \'tar ch /bin/sort $(ldd /bin/sort | grep -o "/[^ ]*") |'
+            "podman --cgroup-manager=cgroupfs import -q - registry.example.org/team/tools:1.4'"
+        )
         head.follow(session)
         self.assertEqual(head.type("cat sorted.txt"), "a\nb\n")
 
     def check_move(self, head, node, servers):
         """A chroot on the same server stands for the new ensemble."""
-        workers, others, change, copy, start = (text.replace(nspawn.SERVERS, servers).replace(manpages.OTHER, servers + "/new")
-                                                for text in displays("Moving to another ensemble"))
+        workers, others, change, copy, start = (
+            text.replace(nspawn.SERVERS, servers).replace(manpages.OTHER, servers + "/new")
+            for text in displays("Moving to another ensemble")
+        )
         task = head.type("zkq submit -qw seq 100000").strip()
         node.follow(workers + change)
         self.assertEqual(head.follow(workers + others + change + copy + start).split()[-1], "100000")

@@ -33,17 +33,23 @@ class JobIds(unittest.TestCase):
         return json.loads(self.client.zkq(*arguments, "--json").stdout)["items"]
 
     def wait_for_counts(self, job, **counts):
-        self.cluster.wait(lambda: counts.items() <= self.items("show", job)[0]["job"]["counts"].items(), 30, str(counts))
+        self.cluster.wait(
+            lambda: counts.items() <= self.items("show", job)[0]["job"]["counts"].items(), 30, str(counts)
+        )
 
     @stories.sanitized
     def test_control_of_a_running_job(self):
         zkq, ledger = self.client.zkq, Ledger(self.client.directory)
-        job = self.client.submit("--hold", "-n", "gated", "--array", "1-8%1", "--", "sh", "-c", GATED, ledger.path, "{}")
+        job = self.client.submit(
+            "--hold", "-n", "gated", "--array", "1-8%1", "--", "sh", "-c", GATED, ledger.path, "{}"
+        )
         self.assertIn("zkq release " + job, zkq("explain", job).stdout)
         zkq("release", job)
         self.wait_for_counts(job, running=1)
-        self.assertRegex(zkq("status", "--no-header", "--name=gated").stdout,
-                         r"^%s .* RUNNING .* 0 of 8 done, 1 running, 7 waiting\n$" % job)
+        self.assertRegex(
+            zkq("status", "--no-header", "--name=gated").stdout,
+            r"^%s .* RUNNING .* 0 of 8 done, 1 running, 7 waiting\n$" % job,
+        )
         self.assertIn(job + "[2]", zkq("explain", job).stdout)
         self.assertEqual(len(self.items("explain", job + "[*]")), 8)
         zkq("update", "-j", "2", "last")
@@ -70,15 +76,22 @@ class JobIds(unittest.TestCase):
     @stories.sanitized
     def test_output_files_and_retry(self):
         client, zkq = self.client, self.client.zkq
-        client.write("work.sh", '#!/bin/sh\necho out $1; [ $1 != 2 ] || [ -e "$2" ] || exit 3\n'
-                                'echo $1 > out.txt; printf r$1 > "$ZKQ_RESULT_FILE"\n')
+        client.write(
+            "work.sh",
+            '#!/bin/sh\necho out $1; [ $1 != 2 ] || [ -e "$2" ] || exit 3\n'
+            'echo $1 > out.txt; printf r$1 > "$ZKQ_RESULT_FILE"\n',
+        )
         job = client.submit("--array", "1-3", "--return", "out.txt", "./work.sh", "{}", client.path("fixed"))
         merge = client.submit("--after", job, "true")
         self.assertEqual(self.cluster.result(job)["state"], "failed")
-        self.assertEqual(zkq("logs", job + "[2-3]").stdout,
-                         "==> %s[2] (work.sh 2) <==\nout 2\n\n==> %s[3] (work.sh 3) <==\nout 3\n" % (job, job))
-        self.assertEqual(zkq("results", "--no-header", "-o", "id,state", job).stdout.split(),
-                         [job + "[1]", "DONE", job + "[2]", "FAILED", job + "[3]", "DONE"])
+        self.assertEqual(
+            zkq("logs", job + "[2-3]").stdout,
+            "==> %s[2] (work.sh 2) <==\nout 2\n\n==> %s[3] (work.sh 3) <==\nout 3\n" % (job, job),
+        )
+        self.assertEqual(
+            zkq("results", "--no-header", "-o", "id,state", job).stdout.split(),
+            [job + "[1]", "DONE", job + "[2]", "FAILED", job + "[3]", "DONE"],
+        )
         self.assertIn("failed: 2\n", zkq("show", job).stdout)
         done = zkq("get", "--directory", "all/{}", job, code=1)
         self.assertEqual(done.stdout, "1/out.txt\n3/out.txt\n")
@@ -93,8 +106,10 @@ class JobIds(unittest.TestCase):
         zkq("wait", new_merge)
         self.assertEqual(self.items("show", merge)[0]["retried_as"], new_merge)
         zkq("get", "--directory", "all/{}", again)
-        self.assertEqual([client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
-                         ["1\n", "2\n", "3\n"])
+        self.assertEqual(
+            [client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
+            ["1\n", "2\n", "3\n"],
+        )
 
     def test_conditions_of_job_and_members_are_separate(self):
         zkq = self.client.zkq
@@ -125,7 +140,9 @@ class JobIds(unittest.TestCase):
         self.assertIn("output of [4]: broken\n", summary)
         self.assertIn("to list all failed items: zkq results " + job, summary)
         self.assertNotIn("zkq_1", summary)
-        self.assertEqual(zkq("results", job + "[1-2]", "-o", "item", "--no-header").stdout, "good one\n%s...\n" % ("x" * 1021))
+        self.assertEqual(
+            zkq("results", job + "[1-2]", "-o", "item", "--no-header").stdout, "good one\n%s...\n" % ("x" * 1021)
+        )
         again = zkq("retry", job).stdout.strip()
         zkq("wait", again, code=3)
         for each in job, again:
@@ -142,8 +159,14 @@ class JobIds(unittest.TestCase):
     def test_reason_for_waiting_without_a_terminal(self):
         def run_with_log(name, command):
             with open(self.client.path(name), "a", encoding="utf-8") as log:
-                return subprocess.call(self.cluster.program("zkq") + command, stdin=subprocess.DEVNULL, stderr=log,
-                                       cwd=self.client.directory, env=self.cluster.environment, timeout=120)
+                return subprocess.call(
+                    self.cluster.program("zkq") + command,
+                    stdin=subprocess.DEVNULL,
+                    stderr=log,
+                    cwd=self.client.directory,
+                    env=self.cluster.environment,
+                    timeout=120,
+                )
 
         def has_printed(reason):
             return all("waiting because %s: " % reason in self.client.read(name) for name in commands)
@@ -151,18 +174,25 @@ class JobIds(unittest.TestCase):
         blocker = self.client.submit("--array=1-4", "sleep", "1000")
         self.wait_for_counts(blocker, running=4)
         self.client.write("list", "a\nb\n")
-        commands = {"task": ["run", "true"], "job": ["run", "--each=list", "true"],
-                    "wait": ["wait", self.client.submit("true")]}
+        commands = {
+            "task": ["run", "true"],
+            "job": ["run", "--each=list", "true"],
+            "wait": ["wait", self.client.submit("true")],
+        }
         with ThreadPoolExecutor(len(commands)) as pool:
             for name in commands:
                 self.client.write(name, "")
             runs = [pool.submit(run_with_log, name, command) for name, command in commands.items()]
             try:
-                self.cluster.wait(lambda: has_printed("all suitable slots are in use"), 30, "each command has printed the reason")
+                self.cluster.wait(
+                    lambda: has_printed("all suitable slots are in use"), 30, "each command has printed the reason"
+                )
             finally:
                 self.client.zkq("cancel", blocker)
         self.assertEqual([run.result() for run in runs], [0, 0, 0])
-        self.assertEqual([self.client.read(name).count("all suitable slots are in use") for name in commands], [1, 1, 1])
+        self.assertEqual(
+            [self.client.read(name).count("all suitable slots are in use") for name in commands], [1, 1, 1]
+        )
 
     def test_sent_script_needs_no_execute_permission(self):
         self.client.write("etl.sh", "#!/bin/sh\nexit 3\n")
@@ -186,8 +216,11 @@ class JobIds(unittest.TestCase):
         self.assertRegex(zkq("wait", job, code=3).stderr, "it was retried as %s, which is DONE\n$" % third)
 
     def test_logs_of_a_graph(self):
-        self.client.write("graph", '{"label":"split","array":"0-1","argv":["true"]}\n'
-                                   '{"label":"load","after":["split"],"argv":["echo","loaded"]}\n')
+        self.client.write(
+            "graph",
+            '{"label":"split","array":"0-1","argv":["true"]}\n'
+            '{"label":"load","after":["split"],"argv":["echo","loaded"]}\n',
+        )
         job = self.client.submit("--file=graph")
         self.client.zkq("wait", job)
         self.assertRegex(self.client.zkq("logs", job).stdout, r"^==> \S+/load <==\nloaded\n$")
@@ -230,9 +263,13 @@ class JobIds(unittest.TestCase):
     @stories.sanitized
     def test_retry_resumes_dependents_of_members(self):
         client, zkq = self.client, self.client.zkq
-        first, second = (client.submit("--array=1-3", "--", "sh", "-c", '[ $1 = 1 ] || [ -e "$0$1" ]', client.path("fixed"), "{}")
-                         for _ in range(2))
-        one, both = client.submit("--after", first + "[2]", "true"), client.submit("--after", "%s[2],%s[2]" % (first, second), "true")
+        first, second = (
+            client.submit("--array=1-3", "--", "sh", "-c", '[ $1 = 1 ] || [ -e "$0$1" ]', client.path("fixed"), "{}")
+            for _ in range(2)
+        )
+        one, both = client.submit("--after", first + "[2]", "true"), client.submit(
+            "--after", "%s[2],%s[2]" % (first, second), "true"
+        )
         zkq("wait", first, second, one, both, code=1)
         client.write("fixed2", "")
         # Member 3 fails again, so a dependency on the whole new job would not be met.
@@ -255,33 +292,44 @@ class JobIds(unittest.TestCase):
         zkq("release", job)
         zkq("wait", job + "[1]", code=1)
         self.assertIn("zkq release '%s[2]'" % job, zkq("explain", job + "[2]").stdout)
-        self.assertEqual(zkq("status", "--members", "--name=named", "-s", "held,failed", "--no-header", "-o", "id").stdout.split(),
-                         [job + "[2]", job + "[1]"])
-        self.assertCountEqual(zkq("status", "--members", job, "--no-header", "-o", "state").stdout.split(), ["FAILED", "HELD"])
+        self.assertEqual(
+            zkq("status", "--members", "--name=named", "-s", "held,failed", "--no-header", "-o", "id").stdout.split(),
+            [job + "[2]", job + "[1]"],
+        )
+        self.assertCountEqual(
+            zkq("status", "--members", job, "--no-header", "-o", "state").stdout.split(), ["FAILED", "HELD"]
+        )
         self.assertIn(job + "[500]: ", zkq("submit", "--after", job + "[500]", "true", code=1).stderr)
         zkq("cancel", job)
 
     def test_after_too_many_members(self):
         job = self.client.submit("--hold", "--array=1-101", "true")
-        self.assertIn("wait for their whole job", self.client.zkq("submit", "--after", job + "[*]", "true", code=65).stderr)
+        self.assertIn(
+            "wait for their whole job", self.client.zkq("submit", "--after", job + "[*]", "true", code=65).stderr
+        )
         self.client.zkq("cancel", job)
 
     def test_nonexistent_member_number(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):
-            self.assertIn(job + "[3]: the job has no such member", self.client.zkq(command, job + "[3]", code=code).stderr)
+            self.assertIn(
+                job + "[3]: the job has no such member", self.client.zkq(command, job + "[3]", code=code).stderr
+            )
 
     def test_final_task_of_a_held_job(self):
         zkq = self.client.zkq
-        job = zkq("submit", "--file=-", text='{"argv":["sleep","600"]}\n{"final":true,"argv":["true"]}\n').stdout.strip()
+        job = zkq(
+            "submit", "--file=-", text='{"argv":["sleep","600"]}\n{"final":true,"argv":["true"]}\n'
+        ).stdout.strip()
         self.wait_for_counts(job, running=1)
         zkq("hold", job)
         zkq("cancel", job)
         self.assertEqual(self.cluster.result(job)["job"]["counts"], {"done": 1, "cancelled": 1})
 
     def test_member_dependencies_cannot_be_removed(self):
-        job = self.client.zkq("submit", "--hold", "--file=-",
-                              text='{"label":"a","noop":true}\n{"label":"b","after":["a"],"noop":true}\n').stdout.strip()
+        job = self.client.zkq(
+            "submit", "--hold", "--file=-", text='{"label":"a","noop":true}\n{"label":"b","after":["a"],"noop":true}\n'
+        ).stdout.strip()
         self.assertIn("cannot be removed", self.client.zkq("update", "--no-deps", job + "/b", code=1).stderr)
         self.client.zkq("cancel", job)
 
@@ -295,7 +343,7 @@ class DamagedJob(unittest.TestCase):
             job = zkq("submit", "--array=1-2", "true").stdout.strip()
             queue = stories.ROOT + "/queues/default"
             segment = "%s/tasks/%s" % (queue, job.split(".")[1])
-            entry, = (name for name in cluster.children(segment) if name[1] == "j")
+            (entry,) = (name for name in cluster.children(segment) if name[1] == "j")
             cluster.client.delete(segment + "/" + entry)
             self.assertIn("the entry of the job was deleted", " ".join(zkq("explain", job + "[1]").stdout.split()))
             self.assertIn("the entry of the job was deleted", zkq("explain", job, code=1).stderr)
@@ -303,7 +351,9 @@ class DamagedJob(unittest.TestCase):
             cluster.zkq("admin", "fsck", "--delete=%s/jobs" % queue)
             leader.terminate()
             cluster.dispatcher("d2")
-            cluster.wait(lambda: not any(name[0].isdigit() for name in cluster.children(segment)), 30, "the members are removed")
+            cluster.wait(
+                lambda: not any(name[0].isdigit() for name in cluster.children(segment)), 30, "the members are removed"
+            )
 
 
 class LargeJob(unittest.TestCase):
@@ -319,10 +369,14 @@ class LargeJob(unittest.TestCase):
             self.assertEqual(client.zkq("cancel", job + "[2-22001]").stdout.count("  cancelled\n"), 22000)
             client.zkq("cancel", "--timeout=2m", job)
             self.assertIn("25000 of 25000 tasks did not succeed", client.zkq("wait", job + "[*]", code=125).stderr)
-            self.assertEqual(client.zkq("results", "--no-header", "-o", "id", job).stdout.split(),
-                             ["%s[%d]" % (job, number) for number in range(1, 25001)])
+            self.assertEqual(
+                client.zkq("results", "--no-header", "-o", "id", job).stdout.split(),
+                ["%s[%d]" % (job, number) for number in range(1, 25001)],
+            )
             again = client.zkq("retry", job).stdout.strip()
-            self.assertEqual(client.zkq("status", "--no-header", "-o", "command", again + "[24999]").stdout, "echo 24999\n")
+            self.assertEqual(
+                client.zkq("status", "--no-header", "-o", "command", again + "[24999]").stdout, "echo 24999\n"
+            )
 
     @stories.slow
     def test_export_and_import(self):
@@ -332,8 +386,16 @@ class LargeJob(unittest.TestCase):
             old.worker("w1", 2)
             old.ready(1)
             client = Client(old, "user")
-            job = client.submit("--array", "1-4%1", "--", "sh", "-c",
-                                '[ $1 != 1 ] || exit 1; until [ $1 = 2 ] || [ -e "$0" ]; do sleep 0.05; done', client.path("go"), "{}")
+            job = client.submit(
+                "--array",
+                "1-4%1",
+                "--",
+                "sh",
+                "-c",
+                '[ $1 != 1 ] || exit 1; until [ $1 = 2 ] || [ -e "$0" ]; do sleep 0.05; done',
+                client.path("go"),
+                "{}",
+            )
             client.zkq("wait", job + "[2]")
             client.zkq("admin", "export", "--file=export")
             old.stop()

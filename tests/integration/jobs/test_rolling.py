@@ -11,8 +11,10 @@ from harness import stories
 from harness.stories import Cluster, Ledger, slow
 
 # Logs its start and its end. In between it waits while the file LEDGER.WORKER.wait exists, and fails if .fail does.
-RESTART = ('echo start $ZKQ_WORKER >> "$0"; while [ -e "$0.$ZKQ_WORKER.wait" ]; do sleep 0.05; done; '
-           'echo end $ZKQ_WORKER >> "$0"; echo restarted; [ ! -e "$0.$ZKQ_WORKER.fail" ]')
+RESTART = (
+    'echo start $ZKQ_WORKER >> "$0"; while [ -e "$0.$ZKQ_WORKER.wait" ]; do sleep 0.05; done; '
+    'echo end $ZKQ_WORKER >> "$0"; echo restarted; [ ! -e "$0.$ZKQ_WORKER.fail" ]'
+)
 
 
 def touch(path):
@@ -21,8 +23,15 @@ def touch(path):
 
 
 def start(cluster, *arguments):
-    return subprocess.Popen(cluster.program("zkq") + list(arguments), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                            stderr=subprocess.PIPE, text=True, env=cluster.environment, cwd=cluster.folder)
+    return subprocess.Popen(
+        cluster.program("zkq") + list(arguments),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        env=cluster.environment,
+        cwd=cluster.folder,
+    )
 
 
 def retry(cluster, job):
@@ -36,7 +45,10 @@ def in_turn(*workers):
 
 
 def states(cluster):
-    return {one["name"]: one["state"] for one in json.loads(cluster.zkq("worker", "list", "--all", "--json").stdout)["items"]}
+    return {
+        one["name"]: one["state"]
+        for one in json.loads(cluster.zkq("worker", "list", "--all", "--json").stdout)["items"]
+    }
 
 
 def drains(cluster):
@@ -74,7 +86,18 @@ class Rolling(unittest.TestCase):
             cluster.ready(6)
             ledger = Ledger(cluster.folder)
             broken, slow_one = touch(ledger.path + ".n9.fail"), touch(ledger.path + ".n2.wait")
-            run = start(cluster, "run", "--all-workers", "--where=role==hbase", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            run = start(
+                cluster,
+                "run",
+                "--all-workers",
+                "--where=role==hbase",
+                "--rolling=1",
+                "--",
+                "sh",
+                "-c",
+                RESTART,
+                ledger.path,
+            )
             cluster.wait(lambda: ["start", "n2"] in ledger.lines(), 30, "the second worker has begun")
             kill_leader(cluster)
             os.unlink(slow_one)
@@ -102,17 +125,28 @@ class Rolling(unittest.TestCase):
                 cluster.worker(name)
             cluster.ready(2)
             ledger = Ledger(cluster.folder)
-            command = ["--kill-grace=0", "--", "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; nohup setsid sleep 1000 &', ledger.path]
+            command = [
+                "--kill-grace=0",
+                "--",
+                "sh",
+                "-c",
+                'echo $ZKQ_WORKER >> "$0"; nohup setsid sleep 1000 &',
+                ledger.path,
+            ]
             done = cluster.zkq("submit", "--wait", "--all-workers", "--rolling=1", *command)
             job = done.stdout.strip()
-            self.assertEqual((done.returncode, cluster.result(job)["job"]["members"]), (125, {"failed": "1", "skipped": "2"}))
+            self.assertEqual(
+                (done.returncode, cluster.result(job)["job"]["members"]), (125, {"failed": "1", "skipped": "2"})
+            )
             self.assertRegex(done.stderr, "FAILED .*let systemd start the daemon, with systemctl or systemd-run")
             for members in "[1]", "":
                 job = retry(cluster, job + members)
                 self.assertEqual(cluster.zkq("wait", job).returncode, 125)
             self.assertEqual(ledger.lines(), [["w1"]] * 3)
             done = cluster.zkq("run", "--quiet", "--all-workers", *command)
-            self.assertEqual((done.returncode, len(re.findall("warning: .*systemd-run", done.stderr))), (125, 2), done.stderr)
+            self.assertEqual(
+                (done.returncode, len(re.findall("warning: .*systemd-run", done.stderr))), (125, 2), done.stderr
+            )
             cluster.judge()
 
     def test_reason_for_waiting(self):
@@ -122,10 +156,17 @@ class Rolling(unittest.TestCase):
             for name in "w1", "w2", "w3":
                 cluster.worker(name, 1)
             cluster.ready(3)
-            services = {name: cluster.submit("--restart=always", "--where=worker==" + name, "sleep", "1000")[0] for name in ("w2", "w3")}
+            services = {
+                name: cluster.submit("--restart=always", "--where=worker==" + name, "sleep", "1000")[0]
+                for name in ("w2", "w3")
+            }
             cluster.wait(lambda: cluster.zkq("status").stdout.count("RUNNING") == 2, 30, "the services run")
-            run = stories.Daemon("run", cluster.program("zkq") + ["run", "--all-workers", "--rolling=1", "echo", "restarted"],
-                                 cluster.environment, cluster.folder)
+            run = stories.Daemon(
+                "run",
+                cluster.program("zkq") + ["run", "--all-workers", "--rolling=1", "echo", "restarted"],
+                cluster.environment,
+                cluster.folder,
+            )
             job = cluster.wait(lambda: re.search(r"default\.\S+", run.log()), 30, "the run is accepted")[0]
             wait = stories.Daemon("wait", cluster.program("zkq") + ["wait", job], cluster.environment, cluster.folder)
             for client in run, wait:
@@ -133,8 +174,12 @@ class Rolling(unittest.TestCase):
                 cluster.daemons.append(client)
             for name, service in services.items():
                 remedy = "worker %s must have enough free capacity" % name
-                cluster.wait(lambda: remedy in run.log() and remedy in wait.log(), 60, "both commands report: " + remedy)
-                self.assertIn("w1  is not suitable: on: the task runs only on " + name, cluster.zkq("explain", job).stdout)
+                cluster.wait(
+                    lambda: remedy in run.log() and remedy in wait.log(), 60, "both commands report: " + remedy
+                )
+                self.assertIn(
+                    "w1  is not suitable: on: the task runs only on " + name, cluster.zkq("explain", job).stdout
+                )
                 self.assertEqual(cluster.zkq("cancel", service).returncode, 0)
             self.assertEqual([client.process.wait(60) for client in (run, wait)], [0, 0])
             cluster.judge()
@@ -148,7 +193,7 @@ class Rolling(unittest.TestCase):
             ledger = Ledger(cluster.folder)
             touch(ledger.path + ".w1.fail")
             broken = touch(ledger.path + ".w3.fail")
-            job, = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            (job,) = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
             self.assertEqual(cluster.zkq("wait", job).returncode, 1)
             cluster.wait(lambda: "w1" in cluster.children(cluster.root + "/roster"), 30, "the leader knows w1")
             self.assertEqual(workers[0].terminate(), 0)
@@ -177,7 +222,7 @@ class Rolling(unittest.TestCase):
             broken, busy = touch(ledger.path + ".w2.fail"), touch(ledger.path + ".w1.wait")
             cluster.submit("--where=worker==w1", *command)
             cluster.wait(ledger.lines, 30, "w1 is busy")
-            job, = cluster.submit("--all-workers", "--rolling=1", "--drained", *command)
+            (job,) = cluster.submit("--all-workers", "--rolling=1", "--drained", *command)
             cluster.wait(lambda: drains(cluster), 30, "w1 is drained")
             self.assertEqual(cluster.zkq("cancel", job).returncode, 0)
             self.assertNotIn("stays drained", cluster.zkq("wait", job).stderr)
@@ -187,7 +232,9 @@ class Rolling(unittest.TestCase):
             kill_leader(cluster)
             os.unlink(busy)
             done = cluster.zkq("wait", job)
-            self.assertEqual((done.returncode, re.findall(r"(\w+) stays drained", done.stderr)), (1, ["w2"]), done.stderr)
+            self.assertEqual(
+                (done.returncode, re.findall(r"(\w+) stays drained", done.stderr)), (1, ["w2"]), done.stderr
+            )
             self.assertEqual((ledger.lines(), drains(cluster)), (in_turn("w1", "w1", "w2"), ["w2"]))
             self.assertIn("w2", cluster.zkq("run", "--all-workers", "true").stderr)
             os.unlink(broken)
@@ -204,7 +251,7 @@ class Rolling(unittest.TestCase):
             cluster.ready(3)
             ledger = Ledger(cluster.folder)
             busy = touch(ledger.path + ".w1.wait")
-            job, = cluster.submit("--all-workers", "--rolling=1", "--drained", "--", "sh", "-c", RESTART, ledger.path)
+            (job,) = cluster.submit("--all-workers", "--rolling=1", "--drained", "--", "sh", "-c", RESTART, ledger.path)
             cluster.wait(ledger.lines, 30, "the first worker has begun")
             done = cluster.zkq("cancel", job + "[1]")
             self.assertNotEqual(done.returncode, 0)
@@ -221,7 +268,9 @@ class Rolling(unittest.TestCase):
             self.assertEqual(ledger.lines(), [["start", "w1"]] + in_turn("w1"))
             self.assertEqual(cluster.zkq("worker", "drain", "--wait", "w2").returncode, 0)
             job = retry(cluster, job)
-            cluster.wait(lambda: "zkq worker resume" in cluster.zkq("explain", job).stdout, 30, "explain names the remedy")
+            cluster.wait(
+                lambda: "zkq worker resume" in cluster.zkq("explain", job).stdout, 30, "explain names the remedy"
+            )
             self.assertEqual(cluster.zkq("worker", "resume", "w2").returncode, 0)
             self.assertEqual(cluster.zkq("wait", job).returncode, 0)
             cluster.judge()
@@ -244,7 +293,10 @@ class Rolling(unittest.TestCase):
             self.assertEqual([worker.terminate() for worker in stopped] + [idle.process.wait(60)], [0, 0, 0])
             self.assertEqual(cluster.zkq("worker", "drain", "--wait", "drained").returncode, 0)
             kill_leader(cluster)
-            self.assertEqual(states(cluster), {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"})
+            self.assertEqual(
+                states(cluster),
+                {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"},
+            )
             self.assertIn("and 1 more are down", cluster.zkq("worker", "list").stderr)
 
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
@@ -253,7 +305,7 @@ class Rolling(unittest.TestCase):
             self.assertIn("worker drained is draining; resume or repair it, or add --not-on=drained", done.stderr)
             command.insert(1, "--not-on=drained")
             # The job cannot succeed without the worker that is down, which comes last.
-            job, = cluster.submit("--rolling=1", *command[1:])
+            (job,) = cluster.submit("--rolling=1", *command[1:])
             cluster.wait(lambda: "hello" in cluster.zkq("logs", job + "[1]").stdout, 10, "the first member has run")
             self.assertIn("stopped", cluster.zkq("show", "--json", job + "[2]").stdout)
             cluster.zkq("cancel", job)
@@ -275,7 +327,7 @@ class Rolling(unittest.TestCase):
             cluster.ready(3)
             ledger = Ledger(cluster.folder)
             touch(ledger.path + ".w2.wait")
-            job, = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            (job,) = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
             cluster.wait(lambda: ["start", "w2"] in ledger.lines(), 30, "the second worker has begun")
             workers[1].kill()
             self.assertEqual(cluster.result(job, 90)["job"]["members"], {"lost": "2", "skipped": "3"})
@@ -298,11 +350,17 @@ class ScheduledJobs(unittest.TestCase):
             cluster.ready(1)
             ledger = Ledger(cluster.folder)
             log = ["sh", "-c", 'echo $ZKQ_SCHEDULE $ZKQ_INSTANT "$1" >> "$0"; echo ok', ledger.path]
-            tasks = [{"label": "part", "array": "1-3", "argv": log + ["{}"], "cpus": 2}, {"after": ["part"], "argv": log + ["merge"]}]
+            tasks = [
+                {"label": "part", "array": "1-3", "argv": log + ["{}"], "cpus": 2},
+                {"after": ["part"], "argv": log + ["merge"]},
+            ]
             text = "".join(json.dumps(task) + "\n" for task in tasks)
             done = cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text)
             self.assertEqual(done.returncode, 0, done.stderr)
-            self.assertIn("unchanged", cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text).stderr)
+            self.assertIn(
+                "unchanged",
+                cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text).stderr,
+            )
             self.assertIn("array: 1-3", cluster.zkq("cron", "show", "nightly").stdout)
             self.assertEqual(cluster.zkq("cron", "run", "--wait", "nightly").returncode, 0)
             self.assertEqual(cluster.zkq("logs", "nightly").stdout.count("==> "), 4)
@@ -313,8 +371,10 @@ class ScheduledJobs(unittest.TestCase):
             self.assertEqual(cluster.zkq("cron", "remove", "nightly").returncode, 0)
             cluster.wait(lambda: not cluster.live(), 30, "the last run has ended")
             lines = ledger.lines()
-            for run in (lines[first:first + 4] for first in range(0, len(lines), 4)):
-                self.assertEqual(sorted(run[:3]) + run[3:], [["nightly", run[0][1], what] for what in ("1", "2", "3", "merge")])
+            for run in (lines[first : first + 4] for first in range(0, len(lines), 4)):
+                self.assertEqual(
+                    sorted(run[:3]) + run[3:], [["nightly", run[0][1], what] for what in ("1", "2", "3", "merge")]
+                )
             done = cluster.zkq("cron", "set", "large", "--at=@daily", "--array=1-5000", "true")
             self.assertIn("too large for a schedule", done.stderr)
             cluster.judge()

@@ -13,8 +13,14 @@ COMPARE_SEEDS = (1,)
 class Client(unittest.TestCase):
     def run_program(self, name, *arguments):
         command = stories.OPTIONS.wrap.split() + [os.path.join(stories.OPTIONS.build, "tests/client", name), *arguments]
-        done = subprocess.run(command, env=dict(os.environ, LSAN_OPTIONS=stories.LSAN_OPTIONS), stderr=subprocess.PIPE,
-                              text=True, errors="replace", check=False)
+        done = subprocess.run(
+            command,
+            env=dict(os.environ, LSAN_OPTIONS=stories.LSAN_OPTIONS),
+            stderr=subprocess.PIPE,
+            text=True,
+            errors="replace",
+            check=False,
+        )
         if done.returncode == zkserver.SKIP:
             self.skipTest("the system's ZooKeeper package is missing")
         self.assertEqual(done.returncode, 0, "%s\n%s" % (" ".join(command), done.stderr[-6000:]))
@@ -38,8 +44,10 @@ class Client(unittest.TestCase):
 
     def test_examples(self):
         """The example programs of tests/examples and zkq(3) work on a real cluster."""
-        code = subprocess.call([os.path.join(SOURCE, "tests/examples/examples.py"), "--run"],
-                               env=dict(os.environ, top_srcdir=SOURCE, top_builddir=stories.OPTIONS.build))
+        code = subprocess.call(
+            [os.path.join(SOURCE, "tests/examples/examples.py"), "--run"],
+            env=dict(os.environ, top_srcdir=SOURCE, top_builddir=stories.OPTIONS.build),
+        )
         if code == zkserver.SKIP:
             self.skipTest("pkg-config or the shared library is missing")
         self.assertEqual(code, 0)

@@ -24,7 +24,9 @@ class Inbox(unittest.TestCase):
             cluster.worker("w1")
             cluster.ready(1)
             first = put(cluster, {"argv": ["uname", "-a"]})
-            names = [put(cluster, {"argv": ["sh", "-c", "echo $1; exit $2", "x", str(i), str(i % 3)]}) for i in range(30)]
+            names = [
+                put(cluster, {"argv": ["sh", "-c", "echo $1; exit $2", "x", str(i), str(i % 3)]}) for i in range(30)
+            ]
             odd = put(cluster, {"argv": ["echo", "odd"], "priority": 9, "name": "odd one"}, "my own name", False)
             result = cluster.result(moved_id(cluster, first))
             self.assertEqual((result["state"], result["exit"]), ("done", 0))
@@ -57,7 +59,9 @@ class Inbox(unittest.TestCase):
             held = moved_id(cluster, put(cluster, {"argv": ["true"], "hold": True}))
             later = moved_id(cluster, put(cluster, {"argv": ["true"]}))
             cluster.result(later)
-            self.assertEqual([task["state"] for task in json.loads(cluster.zkq("status", "--json", held).stdout)["items"]], ["held"])
+            self.assertEqual(
+                [task["state"] for task in json.loads(cluster.zkq("status", "--json", held).stdout)["items"]], ["held"]
+            )
             self.assertEqual(cluster.zkq("release", held).returncode, 0)
             cluster.result(held)
             cluster.judge([held, later], {"done"})
@@ -71,12 +75,23 @@ class ClosedTree(unittest.TestCase):
         """A dispatcher started without any access configuration explains the choices and leaves nothing open."""
         with Cluster(own_server=True) as cluster:
             worker = cluster.worker("w1")
-            command = cluster.program("zkq-dispatcher") + ["--zk=" + cluster.ensemble.connect_string, "--root=/deep/zkq", "--name=d1"]
+            command = cluster.program("zkq-dispatcher") + [
+                "--zk=" + cluster.ensemble.connect_string,
+                "--root=/deep/zkq",
+                "--name=d1",
+            ]
             dispatcher = Daemon("d1", command, cluster.environment, cluster.folder)
             self.assertEqual(dispatcher.process.wait(120), 78)
-            self.assertIn('dispatcher d1: no tree at /deep/zkq, and no key: run "sudo zkq admin init", or start with --open to let anyone '
-                          'on the network run commands here\n', dispatcher.log())
-            cluster.wait(lambda: 'waiting until "zkq admin init" or a dispatcher creates it' in worker.log(), 20, "the worker waits")
+            self.assertIn(
+                'dispatcher d1: no tree at /deep/zkq, and no key: run "sudo zkq admin init", or start with --open to let anyone '
+                "on the network run commands here\n",
+                dispatcher.log(),
+            )
+            cluster.wait(
+                lambda: 'waiting until "zkq admin init" or a dispatcher creates it' in worker.log(),
+                20,
+                "the worker waits",
+            )
             self.assertEqual(cluster.children("/"), ["zookeeper"])
 
     def test_what_unauthenticated_clients_can_change(self):
@@ -111,19 +126,21 @@ class ClosedTree(unittest.TestCase):
                 stranger.set("%s/inbox/%s" % (QUEUE, names[-1]), b'{"argv":["true"],"name":"stranger"}')
                 changed.append(names[-1])
             except NoNodeError:
-                pass    # it has been moved
+                pass  # it has been moved
         for name in names:
             one = moved_id(cluster, name)
             record = cluster.wait(lambda one=one: cluster.record(cluster.result_path(one)), 20, "%s ends" % one)
             if name in changed:
-                self.assertEqual((record["state"], record["reason"]), ("failed", "invalid: changed after it was created"))
-                self.assertNotIn("task", record)    # nor does a retry run it
+                self.assertEqual(
+                    (record["state"], record["reason"]), ("failed", "invalid: changed after it was created")
+                )
+                self.assertNotIn("task", record)  # nor does a retry run it
             else:
                 self.assertEqual((record["state"], record["name"]), ("done", "as asked"))
 
     def limit_and_drain(self, cluster, stranger):
         flag = cluster.folder + "/flag"
-        one, = cluster.submit("sh", "-c", "until test -e %s; do sleep 0.05; done" % flag)
+        (one,) = cluster.submit("sh", "-c", "until test -e %s; do sleep 0.05; done" % flag)
         cluster.wait(lambda: cluster.state(one) == "claimed", 20, "it runs")
         limit, drain = stories.ROOT + "/limits/db", stories.ROOT + "/drain/w1"
         cluster.client.create(limit, b'{"max":1}')
@@ -131,12 +148,21 @@ class ClosedTree(unittest.TestCase):
         cluster.wait(lambda: "draining" in cluster.zkq("worker", "list").stdout, 20, "it drains")
         stranger.set(drain, b'{"mode":"kill","then_exit":true}')
         stranger.set(limit, b'{"max":100}')
-        cluster.wait(lambda: "limit db: ignoring a direct change of its znode; the limit stays at 1" in cluster.leader().log(), 20, "the leader says so")
+        cluster.wait(
+            lambda: "limit db: ignoring a direct change of its znode; the limit stays at 1" in cluster.leader().log(),
+            20,
+            "the leader says so",
+        )
         self.assertEqual(cluster.state(one), "claimed")
         with open(flag, "wb"):
             pass
         self.assertEqual(cluster.result(one)["attempt"], 1)
-        for words in (("limit", "set", "db", "2"), ("limit", "set", "db", "3"), ("worker", "drain", "w1"), ("worker", "drain", "w1")):
+        for words in (
+            ("limit", "set", "db", "2"),
+            ("limit", "set", "db", "3"),
+            ("worker", "drain", "w1"),
+            ("worker", "drain", "w1"),
+        ):
             self.assertEqual(cluster.zkq(*words).returncode, 0, words)
         self.assertEqual([cluster.client.get(path)[1].version for path in (limit, drain)], [0, 0])
         self.assertRegex(cluster.zkq("limit").stdout, r"db +\(all\) +3 ")
@@ -169,7 +195,9 @@ class QueueSize(unittest.TestCase):
             told = cluster.wait(lambda: self.refused(cluster, names), 20, "the last ones of the inbox are told")
             self.assertNotIn(moved_id(cluster, told[0]), ids)
             cluster.worker("w1")
-            cluster.wait(lambda: not cluster.children(QUEUE + "/inbox") and not cluster.live(), 30, "there is room again")
+            cluster.wait(
+                lambda: not cluster.children(QUEUE + "/inbox") and not cluster.live(), 30, "there is room again"
+            )
             ids += [moved_id(cluster, name) for name in names]
             self.assertEqual({cluster.result(one).get("reason_code") for one in ids}, {None, "QueueFull"})
             self.assertEqual(cluster.zkq("submit", "-w", "--", "true").returncode, 0)
@@ -181,6 +209,8 @@ class QueueSize(unittest.TestCase):
             return []
         gone = [name for name in names if not cluster.client.exists("%s/inbox/%s" % (QUEUE, name))]
         for name in gone:
-            self.assertRegex(cluster.result(moved_id(cluster, name))["reason"],
-                             "^no room for more unfinished tasks, because the unfinished tasks of queue default take")
+            self.assertRegex(
+                cluster.result(moved_id(cluster, name))["reason"],
+                "^no room for more unfinished tasks, because the unfinished tasks of queue default take",
+            )
         return gone

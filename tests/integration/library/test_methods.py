@@ -68,36 +68,51 @@ class Api(unittest.TestCase):
     def use_store(self, call):
         with tempfile.TemporaryFile() as sent, tempfile.TemporaryFile() as fetched:
             os.pwrite(sent.fileno(), b"x" * 70000, 0)
-            stored, = call("task.attach", task={}, stdin_fd=sent.fileno(), progress=True)["task"]["inputs"]
+            (stored,) = call("task.attach", task={}, stdin_fd=sent.fileno(), progress=True)["task"]["inputs"]
             self.assertTrue(call("input.put", sha256=stored["sha256"])["stored"])
             call("input.get", sha256=stored["sha256"], size=stored["size"], fd=fetched.fileno())
             self.assertEqual(os.pread(fetched.fileno(), 80000, 0), b"x" * 70000)
             text = os.urandom(70000).hex()
-            tree, = call("task.attach", task={}, files=[{"name": "a", "data": text}], manifest=True)["task"]["inputs"]
+            (tree,) = call("task.attach", task={}, files=[{"name": "a", "data": text}], manifest=True)["task"]["inputs"]
             read = call("input.read", queue="default", sha256=tree["sha256"], path="./a")
             self.assertEqual(base64.b64decode(read["data_base64"]), text.encode())
 
     def use_tasks(self, call):
-        tasks = [{"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},
-                 {"argv": ["false"], "retries": 1, "retry_delay": 0},
-                 {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
+        tasks = [
+            {"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},
+            {"argv": ["false"], "retries": 1, "retry_delay": 0},
+            {"argv": ["sleep", "600"]},
+            {"argv": ["true"], "start_in": 600},
+        ]
         done, failed, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
         call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
-        members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)["items"]
+        members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)[
+            "items"
+        ]
         self.assertEqual(len(call("job.expand", stages=[{"numbers": "1-2", "task": {"argv": ["echo"]}}])["items"]), 2)
         self.assertEqual([member["command"] for member in members], ["echo a"])
-        self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
+        self.assertEqual(
+            "".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n"
+        )
         self.assertTrue(any("data_base64" in item for item in call("task.files", id=done)["items"]))
         self.assertEqual(call("task.manifest", id=done)["items"][0]["type"], "file")
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, failed])["items"]}, {"done", "failed"})
-        call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
-            task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))
+        call(
+            "cluster.watch",
+            method="task.list",
+            request={"ids": [running]},
+            interval_seconds=0.1,
+            until=lambda update: any(
+                task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())
+            ),
+        )
         call("cluster.watch", method="task.cancel", error="Usage")
         for method in ("task.get", "task.explain", "task.list", "task.select"):
             items = call(method, ids=[done, failed, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
             self.assertEqual([item.get("state") for item in items], ["done", "failed", "running", "delayed", None])
-        self.assertEqual([item["submitter"] for item in call("task.list", scope="all", submitter="anna")["items"]],
-                         ["anna@desk"] * 4)
+        self.assertEqual(
+            [item["submitter"] for item in call("task.list", scope="all", submitter="anna")["items"]], ["anna@desk"] * 4
+        )
         call("task.list", scope="recent", summary=True)
         call("job.get", id=running)
         call("run.get", ids=[running, done])

@@ -11,13 +11,19 @@ import unittest
 from harness import democlusters, libclient, stories
 from harness.stories import Cluster
 
-PROBLEMS = [("AlwaysFails", "import-orders"), ("ScheduleMissed", "cert-renew"), ("NoMatch", "gpu-train"),
-            ("WorkerUnhealthy", "hb07"), ("QueuePaused", "thumbs"), ("TaskFailed", "send-invoices")]
+PROBLEMS = [
+    ("AlwaysFails", "import-orders"),
+    ("ScheduleMissed", "cert-renew"),
+    ("NoMatch", "gpu-train"),
+    ("WorkerUnhealthy", "hb07"),
+    ("QueuePaused", "thumbs"),
+    ("TaskFailed", "send-invoices"),
+]
 
 
 def packets_received(cluster):
     """Returns the packets that the server has received from all clients but the test's own."""
-    server, = cluster.ensemble.servers
+    (server,) = cluster.ensemble.servers
     own = re.search(r"recved=(\d+),[^)]*sid=0x%x," % cluster.client.client_id[0], server.ask("cons", 30.0))
     return server.counters()["zk_packets_received"] - int(own[1])
 
@@ -34,8 +40,10 @@ class Views(unittest.TestCase):
 
     def fix(self, cluster, call, code):
         """Runs the command that the overview proposes for a problem, and waits until the problem is gone."""
+
         def find():
             return [problem for problem in call("cluster.overview")["problems"] if problem["code"] == code]
+
         command = cluster.wait(find, 60, code + " is reported")[0]["command"]
         self.assertEqual(command[0], "zkq")
         democlusters.zkq(cluster, *command[1:])
@@ -45,25 +53,48 @@ class Views(unittest.TestCase):
         with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call:
             office = democlusters.Office(cluster)
             replies = []
-            call("cluster.watch", method="cluster.overview",
-                 until=lambda item: replies.append(item.get("reply", {})) or replies[-1].get("advice"))
+            call(
+                "cluster.watch",
+                method="cluster.overview",
+                until=lambda item: replies.append(item.get("reply", {})) or replies[-1].get("advice"),
+            )
             # On a busy machine, the doctor may also find that ZooKeeper is slow.
-            self.assertEqual([(problem["code"], problem["subject"]) for problem in replies[-1]["problems"]
-                              if problem["code"] not in ("LatencyHigh", "RequestsOutstanding", "SlowDisk")], PROBLEMS)
+            self.assertEqual(
+                [
+                    (problem["code"], problem["subject"])
+                    for problem in replies[-1]["problems"]
+                    if problem["code"] not in ("LatencyHigh", "RequestsOutstanding", "SlowDisk")
+                ],
+                PROBLEMS,
+            )
             self.assertIn('relation "orders_2026_12" does not exist', replies[-1]["problems"][0]["detail"])
 
             def figures_agree():
                 summary = call("cluster.overview")["summary"]
                 status = json.loads(democlusters.zkq(cluster, "status", "--json"))
-                return all(status[key] == summary[key] for key in summary.keys() - {"slots", "slots_used", "failed", "failed_unexamined", "problems"})
+                return all(
+                    status[key] == summary[key]
+                    for key in summary.keys() - {"slots", "slots_used", "failed", "failed_unexamined", "problems"}
+                )
+
             cluster.wait(figures_agree, 60, "the overview has the figures of zkq status")
             stages = call("job.get", id=office.ids["nightly-report"] + "/aggregate[2]")["stages"]
-            self.assertEqual([(stage["name"], stage["after"]) for stage in stages],
-                             [("extract", []), ("clean", [0]), ("aggregate", [1]), ("charts", [2]), ("tables", [2]),
-                              ("publish", [3, 4])])
+            self.assertEqual(
+                [(stage["name"], stage["after"]) for stage in stages],
+                [
+                    ("extract", []),
+                    ("clean", [0]),
+                    ("aggregate", [1]),
+                    ("charts", [2]),
+                    ("tables", [2]),
+                    ("publish", [3, 4]),
+                ],
+            )
             self.assertEqual(call("job.get", id=office.ids["hbase-compact"])["stages"][0]["workers"], ["hb05", "hb06"])
             self.assertEqual(call("schedule.list", brief=True)["attention"], 2)
-            self.assertIn("hb07", [item["name"] for item in call("worker.list", brief=True)["items"] if "command" in item])
+            self.assertIn(
+                "hb07", [item["name"] for item in call("worker.list", brief=True)["items"] if "command" in item]
+            )
             for code, _ in PROBLEMS[1:-1]:
                 self.fix(cluster, call, code)
 
@@ -79,9 +110,13 @@ class Views(unittest.TestCase):
             def repair(name):
                 with open(os.path.join(cluster.folder, name), "w"):
                     pass
+
             democlusters.zkq(cluster, "cron", "set", "import", "--at=@every 1s", "sh", "-c", script, "table")
-            cluster.wait(lambda: any(problem["code"] == "AlwaysFails" for problem in call("cluster.overview")["problems"]),
-                         60, "the import fails every time")
+            cluster.wait(
+                lambda: any(problem["code"] == "AlwaysFails" for problem in call("cluster.overview")["problems"]),
+                60,
+                "the import fails every time",
+            )
             democlusters.zkq(cluster, "cron", "set", "import", "--at=@yearly", "sh", "-c", script, "table")
             repair("table")
             self.fix(cluster, call, "AlwaysFails")
@@ -91,8 +126,10 @@ class Views(unittest.TestCase):
 
     def test_a_worker_that_is_down(self):
         with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call:
+
             def titles():
                 return [problem["title"] for problem in call("cluster.overview")["problems"]]
+
             cluster.dispatcher("d1")
             cluster.worker("w1")
             second = cluster.worker("w2")
@@ -105,8 +142,9 @@ class Views(unittest.TestCase):
 
     def test_a_watch_follows_a_busy_cluster(self):
         """Segments fill, close and are deleted, and tasks fail on one worker. No cached reply may stay behind."""
-        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call, \
-                libclient.Client(self, cluster, cluster.root) as other:
+        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call, libclient.Client(
+            self, cluster, cluster.root
+        ) as other:
             cluster.dispatcher("d1")
             cluster.worker("good")
             cluster.worker("bad")
@@ -122,15 +160,22 @@ class Views(unittest.TestCase):
                     replies.append(item["reply"])
                 fresh = other("cluster.overview")
                 self.assertLess(time.monotonic(), deadline, (replies[-1], fresh))
-                return fresh["summary"]["results"] == 1241 and all(
-                    replies[-1][key] == fresh[key] for key in ("running", "waiting", "queues")) and all(
-                    replies[-1]["summary"][key] == fresh["summary"][key] for key in ("results", "failed", "slots_used"))
+                return (
+                    fresh["summary"]["results"] == 1241
+                    and all(replies[-1][key] == fresh[key] for key in ("running", "waiting", "queues"))
+                    and all(
+                        replies[-1]["summary"][key] == fresh["summary"][key]
+                        for key in ("results", "failed", "slots_used")
+                    )
+                )
+
             call("cluster.watch", method="cluster.overview", interval_seconds=0.1, until=is_final)
 
             # The bad worker may have been busy with the job, so that it got none of the tasks.
             def is_failing():
                 other("task.wait", ids=[item["id"] for item in other("task.submit", tasks=tasks)["items"]])
                 return "WorkerFailing" in [problem["code"] for problem in other("cluster.overview")["problems"]]
+
             cluster.wait(is_failing, 60, "the bad worker is reported")
             self.fix(cluster, other, "WorkerFailing")
             self.assertEqual([row["subject"] for row in other("cluster.overview")["manual"]], ["bad"])
@@ -140,8 +185,12 @@ class Views(unittest.TestCase):
         """500 reports change every second, and viewers open one watch after another."""
         with Cluster(own_server=True) as cluster, libclient.Client(self, cluster, cluster.root) as call:
             large = democlusters.Large(cluster)
-            views = [("cluster.overview", {}), ("worker.list", {"brief": True}), ("schedule.list", {"brief": True}),
-                     ("job.get", {"id": large.ids["job"]})]
+            views = [
+                ("cluster.overview", {}),
+                ("worker.list", {"brief": True}),
+                ("schedule.list", {"brief": True}),
+                ("job.get", {"id": large.ids["job"]}),
+            ]
             for method, request in views:
                 item = call("cluster.watch", method=method, request=request, until=lambda item: True)["items"][0]
                 # zkq web condenses these two replies; console/test_budgets.py checks the size of the result.
@@ -154,6 +203,7 @@ class Views(unittest.TestCase):
                     if done.wait(0.2):
                         break
                     large.report(range(first, first + 100))
+
             reporter = threading.Thread(target=report)
             before, began = packets_received(cluster), time.monotonic()
             reporter.start()

@@ -18,8 +18,7 @@ from harness.recipes import KEY, read, recipe, split_session, tables_of, write
 from worker import test_containers
 
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
-BLOCKING = ('touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n'
-            'until [ -e $SRV/log/finish ]; do sleep 0.05; done')
+BLOCKING = "touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n" "until [ -e $SRV/log/finish ]; do sleep 0.05; done"
 
 # Behaves like hbase-daemon.sh. The daemon is a web server, and cannot be started while /opt/hbase/broken exists.
 CONTROL_SCRIPT = """#!/bin/sh
@@ -66,8 +65,11 @@ class Tasks(unittest.TestCase):
         names[-1] = "studio/take 2/it's $(late)"
         site.replacements["-o zkq-task"] = "-o " + site.task_user
         # This converter appends, so the result shows whether the remains of a failed attempt were removed.
-        site.install("lame", 'echo "$2" >>$SRV/log/calls\nread -r sound <"$2" && echo "mp3 of $sound" >>"$3" && exit\n'
-                     'echo partial >"$3"; echo "lame: unsupported audio format" >&2; exit 1')
+        site.install(
+            "lame",
+            'echo "$2" >>$SRV/log/calls\nread -r sound <"$2" && echo "mp3 of $sound" >>"$3" && exit\n'
+            'echo partial >"$3"; echo "lame: unsupported audio format" >&2; exit 1',
+        )
         for name in names:
             write("%s/audio/%s.wav" % (site.srv, name), "" if name in ("live/0017", "live/0042") else name + "\n")
         site.save()
@@ -79,7 +81,9 @@ class Tasks(unittest.TestCase):
         for name in ("live/0017", "live/0042"):
             write("%s/audio/%s.wav" % (site.srv, name), name + "\n")
         site.run_text(site.take().replace("2000", str(count)))
-        self.assertEqual([read("%s/mp3/%s.mp3" % (site.srv, name)) for name in names], ["mp3 of %s\n" % name for name in names])
+        self.assertEqual(
+            [read("%s/mp3/%s.mp3" % (site.srv, name)) for name in names], ["mp3 of %s\n" % name for name in names]
+        )
         self.assertEqual(len(read(log + "/calls").splitlines()), count + 2)
 
     @recipe("Large input files")
@@ -101,7 +105,10 @@ class Tasks(unittest.TestCase):
         site.workers("node07")
         site.save()
         site.run()
-        self.assertEqual([line.split(":")[0] for line in read(site.desk.home + "/factors").splitlines()], list(map(str, range(2, 12))))
+        self.assertEqual(
+            [line.split(":")[0] for line in read(site.desk.home + "/factors").splitlines()],
+            list(map(str, range(2, 12))),
+        )
 
     @recipe("A nightly backup with an alert")
     def test_backup(self, site):
@@ -122,7 +129,9 @@ class Tasks(unittest.TestCase):
         # The database of db1 is down, but its worker is up. Whichever replica is tried first fails.
         db1.start("zkq-worker")
         db2.install("pg_dump", 'echo dump >>"$7"; [ $ZKQ_ATTEMPT != 1 ]')
-        self.assertRegex(site.desk.output("zkq cron run --wait backup && zkq show last"), r"DONE .* on db2 +attempt [23]")
+        self.assertRegex(
+            site.desk.output("zkq cron run --wait backup && zkq show last"), r"DONE .* on db2 +attempt [23]"
+        )
         self.assertEqual([read(path) for path in glob.glob(backups + "/*")], ["dump\n"])
         db2.stop("zkq-worker")
         self.assertEqual(site.desk.bash("zkq cron run --wait backup")[0], 1)
@@ -132,7 +141,9 @@ class Tasks(unittest.TestCase):
         site.desk.output("zkq cron set backup --every 1s --start-within 1s")
         site.until(lambda: site.mails("expired"), "the lack of a replica is reported")
         site.desk.output("zkq cron set backup --at @yearly")
-        site.until(lambda: '"unfinished":["' not in site.desk.output("zkq cron show --json backup"), "the last run has expired")
+        site.until(
+            lambda: '"unfinished":["' not in site.desk.output("zkq cron show --json backup"), "the last run has expired"
+        )
         site.run()
 
     @recipe("A rolling restart of region servers")
@@ -143,10 +154,13 @@ class Tasks(unittest.TestCase):
         site.configure(*servers)
         site.run(*servers)
         for server in servers:
-            os.chmod(server.root + "/etc/sudoers.d/zkq-hbase", 0o444)     # the stand-in for sudo has no privileges
-            server.install("systemctl", "echo $ZKQ_WORKER $* >>/srv/log/calls\n"
-                           "[ $ZKQ_WORKER != rs2 ] || [ -e /srv/log/fixed ] && exec touch /srv/log/$ZKQ_WORKER\n"
-                           "echo Job for $2.service failed. >&2; exit 1")
+            os.chmod(server.root + "/etc/sudoers.d/zkq-hbase", 0o444)  # the stand-in for sudo has no privileges
+            server.install(
+                "systemctl",
+                "echo $ZKQ_WORKER $* >>/srv/log/calls\n"
+                "[ $ZKQ_WORKER != rs2 ] || [ -e /srv/log/fixed ] && exec touch /srv/log/$ZKQ_WORKER\n"
+                "echo Job for $2.service failed. >&2; exit 1",
+            )
         site.save()
         site.run(failing=("zkq run --all-workers", 1))
         write(log + "/fixed", "")
@@ -159,22 +173,27 @@ class Tasks(unittest.TestCase):
         """Runs on a real systemd with the real sudo, and ends with the example of the README."""
         require("sudo")
         label, wrapper, setup, script, session = (site.take() for _ in range(5))
-        (restart, _), = split_session(session)
+        ((restart, _),) = split_session(session)
         with nspawn.Machine() as machine:
+
             def save(path, text):
                 machine.run("printf %%s %s > %s; chmod 755 %s" % (shlex.quote(text), path, path))
 
             def daemon():
                 """Returns the user and the cgroup of the daemon, which must be answering."""
-                return machine.run("curl -fs localhost:16030/rs-status && cd /proc/$(cat /opt/hbase/pid) && "
-                                   "stat -c %U . && grep -o '[^/]*$' cgroup | tail -n 1").split()
+                return machine.run(
+                    "curl -fs localhost:16030/rs-status && cd /proc/$(cat /opt/hbase/pid) && "
+                    "stat -c %U . && grep -o '[^/]*$' cgroup | tail -n 1"
+                ).split()
 
             def failure(command):
                 return machine.run("! %s 2>&1" % command.strip())
 
             servers = machine.install()
-            machine.run("mkdir -p /etc/zkq /usr/local/etc /opt/hbase/bin /run/desk && ln -sfT /etc/zkq /usr/local/etc/zkq && "
-                        "useradd -r hbase && chown hbase /opt/hbase && touch /opt/hbase/rs-status")
+            machine.run(
+                "mkdir -p /etc/zkq /usr/local/etc /opt/hbase/bin /run/desk && ln -sfT /etc/zkq /usr/local/etc/zkq && "
+                "useradd -r hbase && chown hbase /opt/hbase && touch /opt/hbase/rs-status"
+            )
             machine.before = "cd /run/desk; "
             save("/etc/zkq/zkq.conf", "[zookeeper]\nzk = %s\n%sname = rs1\nuser = zkq-task\n" % (servers, label))
             save("/opt/hbase/bin/hbase-daemon.sh", CONTROL_SCRIPT)
@@ -200,17 +219,23 @@ class Tasks(unittest.TestCase):
 
             machine.run("touch /opt/hbase/broken")
             self.assertRegex(failure(restart), r"Job for regionserver-\d+\.service failed")
-            site.until(lambda: "cannot start" in machine.run("journalctl -u 'regionserver-*'"), "the journal has the output")
+            site.until(
+                lambda: "cannot start" in machine.run("journalctl -u 'regionserver-*'"), "the journal has the output"
+            )
             machine.run("rm /opt/hbase/broken; zkq retry --wait restart.sh")
             self.assertEqual(daemon()[0], "hbase")
 
             save("/etc/sudoers.d/other", "zkq-task ALL=(ALL) NOPASSWD: ALL\n")
             machine.run("chmod 440 /etc/sudoers.d/other")
-            self.assertIn("let systemd start the daemon",
-                          failure("zkq run --all-workers --rolling 1 -- sudo -u hbase /opt/hbase/bin/hbase-daemon.sh"))
+            self.assertIn(
+                "let systemd start the daemon",
+                failure("zkq run --all-workers --rolling 1 -- sudo -u hbase /opt/hbase/bin/hbase-daemon.sh"),
+            )
 
-            save("/run/systemd/system/hbase-regionserver.service",
-                 "[Service]\nType=forking\nUser=hbase\nExecStart=/opt/hbase/bin/hbase-daemon.sh\n")
+            save(
+                "/run/systemd/system/hbase-regionserver.service",
+                "[Service]\nType=forking\nUser=hbase\nExecStart=/opt/hbase/bin/hbase-daemon.sh\n",
+            )
             machine.run(re.search(r"(?m)^\$ (zkq run --all-workers.*)", read(SOURCE + "/README"))[1])
             site.until(lambda: machine.run("curl -s localhost:16030", check=False), "the daemon answers")
             self.assertEqual(daemon(), ["hbase", "hbase-regionserver.service"])
@@ -220,8 +245,11 @@ class Tasks(unittest.TestCase):
         site.workers("node07")
         log = site.share("log")
         write(log + "/lock", "")
-        site.desk.install("relay", "exec 9</srv/log/lock; flock -n 9 || touch /srv/log/overlap\n"
-                          "echo $$ >/srv/log/pid; echo relay: ready; exec sleep 600")
+        site.desk.install(
+            "relay",
+            "exec 9</srv/log/lock; flock -n 9 || touch /srv/log/overlap\n"
+            "echo $$ >/srv/log/pid; echo relay: ready; exec sleep 600",
+        )
         submit = site.displays[0][1].partition("\ndefault.")[0][2:]
         site.run()
         site.workers("node08")
@@ -241,7 +269,7 @@ class Tasks(unittest.TestCase):
         site.desk.install("import", "SRV=/srv\n" + BLOCKING)
         site.run()
         site.run()
-        site.desk.output("zkq run true")     # the leader has seen the override by now
+        site.desk.output("zkq run true")  # the leader has seen the override by now
         write(log + "/finish", "")
         site.desk.output("zkq wait 'default.%s[1-2]'" % site.names["default.1.k3v9q7xa2m4t"].partition(".")[2])
         site.desk.output("zkq run true")
@@ -259,21 +287,29 @@ class Tasks(unittest.TestCase):
         conditions.require_pausing()
         require("busybox", *test_containers.Podman.programs)
         node = site.machine("node07")
-        write(node.root + "/passwd", "root:x:0:0::/root:/bin/sh\nzkq-task:x:%d:%d::%s:/bin/sh\n" % (uid, uid, node.task_home))
+        write(
+            node.root + "/passwd",
+            "root:x:0:0::/root:/bin/sh\nzkq-task:x:%d:%d::%s:/bin/sh\n" % (uid, uid, node.task_home),
+        )
         write(node.root + "/group", "root:x:0:\nzkq-task:x:%d:\n" % uid)
         write(node.root + "/subuid", "")
         write(node.root + "/subgid", "")
         node.worker_prefix = ["unshare", "-m", "sh", "-c", test_containers.PRIVATE.format(uid, "true"), "sh", node.root]
         node.worker_options.append("--user=zkq-task")
         node.install("apt-get", "shift 2; dpkg -s $* | grep ^Package")
-        node.install("usermod", "cd %s; for id in $2 $4; do echo $5:${id%%-*}:$((${id#*-} - ${id%%-*} + 1)); done |"
-                     "{ read -r u; read -r g; echo $u >subuid; echo $g >subgid; }" % node.root)
+        node.install(
+            "usermod",
+            "cd %s; for id in $2 $4; do echo $5:${id%%-*}:$((${id#*-} - ${id%%-*} + 1)); done |"
+            "{ read -r u; read -r g; echo $u >subuid; echo $g >subgid; }" % node.root,
+        )
         site.replacements["/usr/share/zkq"] = shutil.copytree(test_containers.COMMANDS, site.folder + "/commands")
         node.start("zkq-worker")
         site.configure(node)
         site.run(node)
-        site.desk.output("zkq run --shell 'mkdir -p image/bin && cp $(command -v busybox) image/bin/sort && tar -C image -c . |"
-                         "podman --cgroup-manager=cgroupfs import -q - registry.example.org/team/tools:1.4'")
+        site.desk.output(
+            "zkq run --shell 'mkdir -p image/bin && cp $(command -v busybox) image/bin/sort && tar -C image -c . |"
+            "podman --cgroup-manager=cgroupfs import -q - registry.example.org/team/tools:1.4'"
+        )
         write(site.desk.home + "/words.txt", "b\na\n")
         site.run()
         self.assertEqual(read(site.desk.home + "/sorted.txt"), "a\nb\n")
@@ -325,7 +361,9 @@ class Clients(unittest.TestCase):
         site.workers("node07")
         desk = site.desk
         site.install("git", 'case $1 in clone) mkdir shop ;; checkout) echo "$3" >commit ;; esac')
-        site.install("make", 'grep -q good commit && echo all 40 tests passed && exit; echo 2 of 40 tests failed; exit 2')
+        site.install(
+            "make", "grep -q good commit && echo all 40 tests passed && exit; echo 2 of 40 tests failed; exit 2"
+        )
         site.run()
         key = read(desk.root + "/etc/zkq/keys/default").strip()
         desk.environment.update(URL=desk.web_url(), KEY=key, CI_JOB_ID="1", CI_COMMIT_SHA="good")
@@ -334,20 +372,28 @@ class Clients(unittest.TestCase):
         site.save()
         step, client = site.take(), site.take()
         site.run_text(step)
-        site.run_text(step.replace(": submitted", ": ..."))     # the same id
+        site.run_text(step.replace(": submitted", ": ..."))  # the same id
         site.run_text(client)
 
         desk.environment.update(CI_JOB_ID="2", CI_COMMIT_SHA="bad")
-        site.run_text(step.partition("\nzkq: task")[0] + "\n...\nzkq: task ...: failed, exit code 2\n",
-                      failing=("curl", 1))
+        site.run_text(
+            step.partition("\nzkq: task")[0] + "\n...\nzkq: task ...: failed, exit code 2\n", failing=("curl", 1)
+        )
         site.run_text(client.replace("all 40 tests passed", "2 of 40 tests failed"), failing=("zkq run", 2))
 
         # The recipe of zkq-http(7), which exits with the code of the script.
-        script, = [sample.text for sample in manpages.samples_of(SOURCE + "/man/zkq-http.7.md")[0]
-                   if sample.text.startswith("curl ... |")]
+        (script,) = [
+            sample.text
+            for sample in manpages.samples_of(SOURCE + "/man/zkq-http.7.md")[0]
+            if sample.text.startswith("curl ... |")
+        ]
         query, curl = step.partition("\nzkq: task")[0][2:].split("\n$ ")
         script = "set +o pipefail\n%s\n%s" % (query, script.replace("curl ...", curl.partition(" | tee")[0]))
-        for change, code in (("CI_JOB_ID=3", 2), ("CI_JOB_ID=4 CI_COMMIT_SHA=good", 0), ("KEY=digest:admin:wrong", 125)):
+        for change, code in (
+            ("CI_JOB_ID=3", 2),
+            ("CI_JOB_ID=4 CI_COMMIT_SHA=good", 0),
+            ("KEY=digest:admin:wrong", 125),
+        ):
             self.assertEqual(desk.bash("%s\n%s" % (change, script))[0], code, change)
 
     @recipe("Submitting from Python")
@@ -357,7 +403,10 @@ class Clients(unittest.TestCase):
         desk.environment.update(manpages.python_environment())
         site.save()
         site.run()
-        for change, error in (('s/"sort"/"false"/', "TaskFailed"), ("s/range(2, int/range(0, int/", "ZeroDivisionError")):
+        for change, error in (
+            ('s/"sort"/"false"/', "TaskFailed"),
+            ("s/range(2, int/range(0, int/", "ZeroDivisionError"),
+        ):
             code, output = desk.bash("sed '%s' primes.py >wrong.py && /usr/bin/python3 wrong.py" % change)
             self.assertEqual(code, 1)
             self.assertIn(error, output.splitlines()[-1])
@@ -379,7 +428,7 @@ class Clients(unittest.TestCase):
     @recipe("Submitting from a plain ZooKeeper client")
     def test_zookeeper_client(self, site):
         site.workers("node07")
-        site.desk.environment["CLIENT_JVMFLAGS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"     # zkCli starts faster
+        site.desk.environment["CLIENT_JVMFLAGS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"  # zkCli starts faster
         site.run()
         site.save()
         site.run()
@@ -471,7 +520,9 @@ class Operations(unittest.TestCase):
         self.assertIn("at-most-once", desk.output("zkq cron run sync-stock && zkq show --json last"))
         self.assertIn("To: ops@example.org", site.until(lambda: site.mails("no stock"), "the failure is reported")[0])
         site.run()
-        self.assertEqual((read(desk.home + "/table"), json.loads(desk.output("zkq cron list --json"))["items"]), (table, []))
+        self.assertEqual(
+            (read(desk.home + "/table"), json.loads(desk.output("zkq cron list --json"))["items"]), (table, [])
+        )
 
     @recipe("Moving from Slurm")
     def test_slurm(self, site):
@@ -480,20 +531,24 @@ class Operations(unittest.TestCase):
         site.save()
         site.run()
         options, variables, commands = tables_of(site.title)
-        done, = desk.output("zkq submit -q --wait true; zkq queue create -q render").split()
+        (done,) = desk.output("zkq submit -q --wait true; zkq queue create -q render").split()
 
         self.assertEqual([theirs for theirs, _ in options], list(SBATCH))
         for theirs, ours in options:
             ours = ours.replace("ID", done)
-            if theirs in ("--wait", "--partition=render", "--hold", "--nice=100"):     # not part of the task's JSON
+            if theirs in ("--wait", "--partition=render", "--hold", "--nice=100"):  # not part of the task's JSON
                 ours += " --start-at=1h" * (theirs != "--wait")
                 output = desk.bash("zkq submit %s --shell 'exit 3'; echo exit $?; zkq show --json last" % ours)[1]
             else:
-                output = desk.output("zkq submit %s %s" % (ours if ours == "--dry-run" else "--dry-run " + ours,
-                                                           "" if "--shell" in ours else "true"))
+                output = desk.output(
+                    "zkq submit %s %s"
+                    % (ours if ours == "--dry-run" else "--dry-run " + ours, "" if "--shell" in ours else "true")
+                )
             self.assertRegex(output, SBATCH[theirs].replace("ID", done), theirs)
 
-        values = desk.output("zkq run -q --name n --array 7 --cpus 2 -- printenv " + " ".join(ours for _, ours in variables))
+        values = desk.output(
+            "zkq run -q --name n --array 7 --cpus 2 -- printenv " + " ".join(ours for _, ours in variables)
+        )
         self.assertRegex(values, r"^default\.\S+\nn\ndefault\ndefault\.\S+\n7\n1\n2\nnode07\n$")
 
         task = desk.output("zkq submit -q --start-at 1h true").strip()
@@ -502,11 +557,13 @@ class Operations(unittest.TestCase):
 
     @recipe("Moving to another ensemble")
     def test_other_ensemble(self, site):
-        node, = site.workers("node07")
+        (node,) = site.workers("node07")
         desk = site.desk
         desk.start("zkq-store")
         desk.output("zkq cron set yearly --at @yearly true")
-        _, done, held = desk.output("zkq submit -w true; zkq submit -w echo before; zkq submit -q --hold echo after").split()
+        _, done, held = desk.output(
+            "zkq submit -w true; zkq submit -w echo before; zkq submit -q --hold echo after"
+        ).split()
         with stories.zkserver.Ensemble(1, stories.TICK_MS, folder=site.folder + "/new") as new:
             site.replacements["new1,new2,new3"] = new.connect_string
             site.run(node)
@@ -516,8 +573,10 @@ class Operations(unittest.TestCase):
             site.run()
             site.run()
             node.start("zkq-worker")
-            self.assertEqual(desk.output("zkq release -q %s >/dev/null; zkq logs -f --no-header %s %s" % (held, done, held)),
-                             "before\nafter\n")
+            self.assertEqual(
+                desk.output("zkq release -q %s >/dev/null; zkq logs -f --no-header %s %s" % (held, done, held)),
+                "before\nafter\n",
+            )
             self.assertIn("yearly", desk.output("zkq cron list"))
             self.assertEqual(site.children("/zkq/workers") + site.children("/zkq/store") + site.candidates(), [])
             for machine in (node, desk):
@@ -526,7 +585,7 @@ class Operations(unittest.TestCase):
     @recipe("Restoring ZooKeeper", restorable=True, lost_after_s=stories.LOST_AFTER_S)
     def test_restore(self, site):
         """The task needs a worker that is drained, so it does not start before the queue is paused."""
-        node, = site.workers("node07")
+        (node,) = site.workers("node07")
         desk = site.desk
         desk.output("zkq worker drain node07 && zkq submit --name invoices true")
         site.ensemble.back_up()
@@ -579,12 +638,14 @@ SBATCH = {
 class Questions(unittest.TestCase):
     @recipe("Where are my files?")
     def test_files(self, site):
-        node, = site.workers("node07")
+        (node,) = site.workers("node07")
         site.replacements["zkq-task on"] = site.task_user + " on"
         site.run_text(node.localize(site.take()))
         site.desk.output("zkq run touch plain && zkq run --return kept touch kept deleted")
-        self.assertEqual([[name for name in os.listdir(home) if name[0] != "."] for home in (node.task_home, site.desk.home)],
-                         [["plain"], ["kept"]])
+        self.assertEqual(
+            [[name for name in os.listdir(home) if name[0] != "."] for home in (node.task_home, site.desk.home)],
+            [["plain"], ["kept"]],
+        )
 
     @recipe("Which ports must be open?")
     def test_ports(self, site):
@@ -603,7 +664,7 @@ class Questions(unittest.TestCase):
     @recipe("Why did my task run twice?")
     def test_twice(self, site):
         node, desk, log = site.machine("node07"), site.desk, site.share("log")
-        node.worker_options.append("--drain-deadline=1ms")     # stopping the worker stops its tasks, as in a reboot
+        node.worker_options.append("--drain-deadline=1ms")  # stopping the worker stops its tasks, as in a reboot
         node.start("zkq-worker")
         desk.install("send-invoices", "echo $ZKQ_NAME >>/srv/log/starts; [ $ZKQ_ATTEMPT = 2 ] || exec sleep 600")
         show, submit = site.take(), site.take()

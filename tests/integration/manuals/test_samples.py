@@ -31,20 +31,35 @@ import unittest
 import urllib.request
 
 from harness import SOURCE, democlusters, stories
-from harness.manpages import CLI, COOKBOOK, GUIDE, OTHER, TUTORIAL, Sample, Transcript, page_name, python_environment, samples_of
+from harness.manpages import (
+    CLI,
+    COOKBOOK,
+    GUIDE,
+    OTHER,
+    TUTORIAL,
+    Sample,
+    Transcript,
+    page_name,
+    python_environment,
+    samples_of,
+)
 from harness.stories import Cluster, KazooException
 
-GONE = "zk4:2181"      # a server that is down; zk1 ... zk3 are the ensemble
-HTTP = r"10\.0\.0\.7:979[78]"    # of the daemon that the page describes
+GONE = "zk4:2181"  # a server that is down; zk1 ... zk3 are the ensemble
+HTTP = r"10\.0\.0\.7:979[78]"  # of the daemon that the page describes
 SECONDS = 60
 CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent|SLF4J|[0-9]{4}-|$)"
-UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
+UP = r": (on standby|elected leader|registered)\b"  # a daemon says so
 
-DRAWING, NOTATION, BUILD = "a drawing", "notation, no language", "installs or builds; tests/run does so in its own stages"
+DRAWING, NOTATION, BUILD = (
+    "a drawing",
+    "notation, no language",
+    "installs or builds; tests/run does so in its own stages",
+)
 SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
-WEB = {"README.md", "zkq-http.7", "zkq-web.1"}     # pages whose examples use zkq-web at $URL, with $KEY
-CLOSED = WEB | {"zkq-znodes.7"}     # pages whose examples are for a tree with an access key
-WITH_STORE = {"zkq-store.8", "zkq-prune.1"}     # pages whose examples need a store
+WEB = {"README.md", "zkq-http.7", "zkq-web.1"}  # pages whose examples use zkq-web at $URL, with $KEY
+CLOSED = WEB | {"zkq-znodes.7"}  # pages whose examples are for a tree with an access key
+WITH_STORE = {"zkq-store.8", "zkq-prune.1"}  # pages whose examples need a store
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; install/test_units.py and install/test_packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
@@ -60,8 +75,10 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-web.1", "location /"): "the configuration of nginx",
     ("zkq-queue.1", "setquota "): "a zkCli command that affects the whole server",
     ("zkq-queue.1", "addauth "): "zkCli commands that affect the whole server",
-    ("zkq-admin.1", "sudo zkq admin key default"):
-        "needs Unix groups and writes to /etc; security/test_teams.py does it",
+    (
+        "zkq-admin.1",
+        "sudo zkq admin key default",
+    ): "needs Unix groups and writes to /etc; security/test_teams.py does it",
     ("zkq-store.8", "sudo systemctl"): ETC,
     ("zkq-install.7", "./autogen.sh"): BUILD,
     ("zkq-install.7", "sh etc/package\n"): BUILD,
@@ -69,8 +86,10 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-install.7", "sh etc/packaging/install-packages"): BUILD,
     ("zkq-install.7", "tar xf zkq-"): BUILD,
     ("zkq-install.7", "kadmin "): "needs a KDC; security/test_secured_zookeeper.py has one",
-    ("zkq-install.7", "[zookeeper]\nzk = zk1.example.org"):
-        "needs a build with Kerberos; security/test_secured_zookeeper.py uses these settings",
+    (
+        "zkq-install.7",
+        "[zookeeper]\nzk = zk1.example.org",
+    ): "needs a build with Kerberos; security/test_secured_zookeeper.py uses these settings",
     ("zkq-install.7", 'run="sudo podman'): "needs the container image; install/test_images.py runs the daemons in it",
     ("zkq-install.7", "sudo apt install"): ETC,
     ("zkq-install.7", "sudo tar"): ETC,
@@ -81,8 +100,10 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; tasks/test_notify.py has one",
     ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
-    ("zkq-workflows.7", ""):
-        "needs the workflow tools; workflows/test_snakemake.py and workflows/test_dask_airflow.py run these examples",
+    (
+        "zkq-workflows.7",
+        "",
+    ): "needs the workflow tools; workflows/test_snakemake.py and workflows/test_dask_airflow.py run these examples",
     ("zkq.conf.5", "setting = value"): NOTATION,
 }
 
@@ -99,8 +120,14 @@ def check_config(folder, text, environment):
         file.write(text)
     environment = {name: value for name, value in environment.items() if not name.startswith("ZKQ_")}
     for program in ("zkq", "zkq-dispatcher", "zkq-worker", "zkq-store"):
-        done = subprocess.run([os.path.join(stories.OPTIONS.build, program), "--check-config", "--config=" + path],
-                              env=environment, capture_output=True, text=True, timeout=SECONDS, check=False)
+        done = subprocess.run(
+            [os.path.join(stories.OPTIONS.build, program), "--check-config", "--config=" + path],
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=SECONDS,
+            check=False,
+        )
         if done.returncode != 0:
             raise AssertionError("%s: %s" % (program, done.stderr))
 
@@ -124,8 +151,13 @@ def check_prometheus(folder, text):
         path = os.path.join(folder, "checked.yml")
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
-        done = subprocess.run(["promtool", "check", "rules" if re.search("(?m)^groups:", text) else "config", path],
-                              capture_output=True, text=True, timeout=SECONDS, check=False)
+        done = subprocess.run(
+            ["promtool", "check", "rules" if re.search("(?m)^groups:", text) else "config", path],
+            capture_output=True,
+            text=True,
+            timeout=SECONDS,
+            check=False,
+        )
         if done.returncode != 0:
             raise AssertionError("promtool: %s%s" % (done.stdout, done.stderr))
 
@@ -137,17 +169,25 @@ class Place(Transcript):
         self.cluster, self.page = cluster, page
         self.hosts = "%s/%s" % (cluster.ensemble.connect_string, page)
         self.folder = os.path.join(cluster.folder, page)
-        self.environment = dict(cluster.environment, ZKQ_ZK=self.hosts, HOME=self.folder, TMPDIR=self.folder,
-                                CLIENT_JVMFLAGS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",     # zkCli starts faster
-                                PATH="%s/bin:%s" % (cluster.folder, cluster.environment["PATH"]))
-        self.names = {}         # of the sample: of the cluster
+        self.environment = dict(
+            cluster.environment,
+            ZKQ_ZK=self.hosts,
+            HOME=self.folder,
+            TMPDIR=self.folder,
+            CLIENT_JVMFLAGS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # zkCli starts faster
+            PATH="%s/bin:%s" % (cluster.folder, cluster.environment["PATH"]),
+        )
+        self.names = {}  # of the sample: of the cluster
         self.daemons = []
         os.makedirs(self.folder)
-        for name, text in (("frame.sh", "#!/bin/sh\necho frame $1\n"), ("import.sh", "#!/bin/sh\nexec sleep 600\n"),
-                           *[("job.sh", "#!/bin/sh\necho 2 of 40 tests failed; exit 3\n")] * (page == "zkq-http.7"),
-                           ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
-                           ("pipeline.yaml", "command: 'true'\nstages: {a: {}, b: {after: a}}\n"),
-                           ("frames.jsonl", "".join('{"argv":["./frame.sh","%d"]}\n' % i for i in (17, 18)))):
+        for name, text in (
+            ("frame.sh", "#!/bin/sh\necho frame $1\n"),
+            ("import.sh", "#!/bin/sh\nexec sleep 600\n"),
+            *[("job.sh", "#!/bin/sh\necho 2 of 40 tests failed; exit 3\n")] * (page == "zkq-http.7"),
+            ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
+            ("pipeline.yaml", "command: 'true'\nstages: {a: {}, b: {after: a}}\n"),
+            ("frames.jsonl", "".join('{"argv":["./frame.sh","%d"]}\n' % i for i in (17, 18))),
+        ):
             with open(os.path.join(self.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
         for name in ("frame.sh", "import.sh"):
@@ -167,18 +207,22 @@ class Place(Transcript):
         self.daemons.append(self.cluster.dispatcher("d1", hosts=self.hosts, extra=key))
         if self.page in WEB:
             self.environment["KEY"] = self.environment["ZKQ_AUTH"]
-            self.environment["URL"] = democlusters.start_web(self.cluster, "--zk=" + self.hosts, *key, name=self.page).origin
+            self.environment["URL"] = democlusters.start_web(
+                self.cluster, "--zk=" + self.hosts, *key, name=self.page
+            ).origin
             self.environment["ZKQ_WEB_LINK"] = self.environment["URL"]  # the key is in ZKQ_AUTH
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
-            self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra))
+            self.daemons.append(
+                self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra)
+            )
         if self.page in WITH_STORE:
             self.daemons.append(self.cluster.store(hosts=self.hosts, wait=False))
 
     def prepare(self):
         commands = ["zkq ping --wait=30s", "zkq queue create render"]
         if self.page == "zkq-dispatcher.8":
-            commands.append("zkq cron set yearly --at @yearly -- true")    # else the metrics of schedules are not served
+            commands.append("zkq cron set yearly --at @yearly -- true")  # else the metrics of schedules are not served
         for command in commands:
             code, output = self.bash(command)
             if code != 0:
@@ -188,22 +232,36 @@ class Place(Transcript):
 
     def real(self, text):
         """The sample's servers and ids replaced with ours."""
-        text = re.sub(r"\bzk\d:2181(,zk\d:2181)*", lambda found: "127.0.0.1:1," * (GONE in found[0]) + self.hosts
-                      if found[0] != GONE else "127.0.0.1:1", text)
+        text = re.sub(
+            r"\bzk\d:2181(,zk\d:2181)*",
+            lambda found: "127.0.0.1:1," * (GONE in found[0]) + self.hosts if found[0] != GONE else "127.0.0.1:1",
+            text,
+        )
         text = text.replace(OTHER, self.hosts + "-other")
         text = re.sub(HTTP, lambda _: self.address(self.page[:-2]), text)
         return self.real_ids(text)
 
     def address(self, program):
         """Where a daemon serves HTTP, from its znode."""
-        where, field = {"zkq-worker": ("workers", "log"), "zkq-store": ("store", "address")}.get(program, ("candidates", "http"))
+        where, field = {"zkq-worker": ("workers", "log"), "zkq-store": ("store", "address")}.get(
+            program, ("candidates", "http")
+        )
         client, folder = self.cluster.client, "/%s/zkq/%s" % (self.page, where)
         return json.loads(client.get("%s/%s" % (folder, min(client.get_children(folder))))[0])[field]
 
     def bash(self, command, text=None):
-        done = subprocess.run(["bash", "-c", command], input=text, stdin=None if text else subprocess.DEVNULL, env=self.environment,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=self.folder, text=True, timeout=SECONDS,
-                              check=False)
+        done = subprocess.run(
+            ["bash", "-c", command],
+            input=text,
+            stdin=None if text else subprocess.DEVNULL,
+            env=self.environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            cwd=self.folder,
+            text=True,
+            timeout=SECONDS,
+            check=False,
+        )
         return done.returncode, done.stdout
 
     def compare_soon(self, sample, command, shown, real, times):
@@ -231,10 +289,12 @@ class Place(Transcript):
                 variables += self.real(command) + "\n"
                 continue
             only_reads = command.startswith(("curl ", "zkq status last")) and "--data" not in command
-            self.compare_soon(sample, command, shown.rstrip("\n"), variables + self.real(command), 200 if only_reads else 1)
+            self.compare_soon(
+                sample, command, shown.rstrip("\n"), variables + self.real(command), 200 if only_reads else 1
+            )
             if command.startswith("zkq submit"):
                 self.settle()
-                if re.search(r"sleep 600|import\.sh", command):     # the next command expects a running task
+                if re.search(r"sleep 600|import\.sh", command):  # the next command expects a running task
                     started = "task %s: started, attempt" % self.names[shown.strip()]
                     stories.wait_until(lambda: any(started in daemon.log() for daemon in self.daemons), 15, started)
 
@@ -257,9 +317,15 @@ class Place(Transcript):
     def daemon(self, sample, command):
         """Up, and down again by SIGTERM. It is for people who are not root."""
         command += "".join(" " + word for word in stories.USER if "zkq-worker" in command)
-        process = subprocess.Popen(["bash", "-c", "exec " + self.real(command)], cwd=self.folder, text=True,
-                                   env=dict(self.environment, STATE_DIRECTORY=tempfile.mkdtemp(dir=self.folder)),
-                                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        process = subprocess.Popen(
+            ["bash", "-c", "exec " + self.real(command)],
+            cwd=self.folder,
+            text=True,
+            env=dict(self.environment, STATE_DIRECTORY=tempfile.mkdtemp(dir=self.folder)),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+        )
         said, up = [], False
         try:
             for line in process.stderr:
@@ -306,8 +372,10 @@ class Place(Transcript):
         base = tempfile.mktemp(dir=self.folder)
         with open(base + ".c", "w", encoding="utf-8") as file:
             file.write(self.real(sample.text.replace("127.0.0.1:2181", self.hosts)))
-        code, output = self.bash("cc -Wall -Wextra -Werror -I%s/include -o %s %s.c -L%s/.libs -lzkq" % (
-            SOURCE, base, base, stories.OPTIONS.build))
+        code, output = self.bash(
+            "cc -Wall -Wextra -Werror -I%s/include -o %s %s.c -L%s/.libs -lzkq"
+            % (SOURCE, base, base, stories.OPTIONS.build)
+        )
         if code == 0:
             code, output = self.bash("LD_LIBRARY_PATH=%s/.libs %s" % (stories.OPTIONS.build, base))
         if code != 0:
@@ -328,7 +396,7 @@ class Place(Transcript):
     def metrics(self):
         """The page of a daemon names what it serves, and nothing else."""
         wrong, until = None, time.monotonic() + 120
-        while wrong is None or (wrong and time.monotonic() < until):      # a leader needs a moment to read its schedules
+        while wrong is None or (wrong and time.monotonic() < until):  # a leader needs a moment to read its schedules
             time.sleep(0.3 if wrong else 0)
             with urllib.request.urlopen("http://%s/metrics" % self.address(self.page[:-2]), timeout=SECONDS) as answer:
                 served = set(re.findall(r"(?m)^# TYPE (\S+)", answer.read().decode()))
@@ -370,10 +438,19 @@ class Samples(unittest.TestCase):
         place = Transcript()
         place.names = {}
         sample = Sample("page", 1, "")
-        place.compare(sample, "", "default.1.k3v9q7xa2m4t  DONE  3 s\n...", "default.7.aaaabbbbcccc   DONE  4.25 s\nxyz\n")
+        place.compare(
+            sample, "", "default.1.k3v9q7xa2m4t  DONE  3 s\n...", "default.7.aaaabbbbcccc   DONE  4.25 s\nxyz\n"
+        )
         self.assertEqual(place.names, {"default.1.k3v9q7xa2m4t": "default.7.aaaabbbbcccc"})
-        for shown, output in (("good", "bad"), ("3 tasks", "4 tasks"), ("default.1.k3v9q7xa2m4t", "default.7.aaaabbbbcccd"),
-                              ("a\nb", "a"), ("a", "a\nb"), ("exit 1", "exit 2"), ("DONE", "DONE "  "x")):
+        for shown, output in (
+            ("good", "bad"),
+            ("3 tasks", "4 tasks"),
+            ("default.1.k3v9q7xa2m4t", "default.7.aaaabbbbcccd"),
+            ("a\nb", "a"),
+            ("a", "a\nb"),
+            ("exit 1", "exit 2"),
+            ("DONE", "DONE " "x"),
+        ):
             with self.assertRaises(AssertionError, msg=shown):
                 place.compare(sample, "", shown, output)
 
@@ -386,7 +463,9 @@ class Samples(unittest.TestCase):
             check_config(folder, text, os.environ)
 
     def test_alert_rules(self):
-        with open(SOURCE + "/etc/monitoring/zkq-alerts.yml", encoding="utf-8") as file, tempfile.TemporaryDirectory() as folder:
+        with open(
+            SOURCE + "/etc/monitoring/zkq-alerts.yml", encoding="utf-8"
+        ) as file, tempfile.TemporaryDirectory() as folder:
             check_prometheus(folder, file.read())
 
     def test_examples_run(self):
@@ -406,9 +485,13 @@ class Samples(unittest.TestCase):
                     return "%s: %s" % (type(error).__name__, error)
                 print("  %-20s %.1f s" % (place.page, time.monotonic() - begin))
                 return None
+
             with concurrent.futures.ThreadPoolExecutor(3) as pool:
                 faults = [fault for fault in pool.map(run, places) if fault]
-            print("  %d samples of %d pages, %d exceptions" % (sum(map(len, pages_to_run.values())), len(places), len(EXCEPTIONS)))
+            print(
+                "  %d samples of %d pages, %d exceptions"
+                % (sum(map(len, pages_to_run.values())), len(places), len(EXCEPTIONS))
+            )
             # Nothing that they did is to be kept: no time for an end in good order.
             for daemon in cluster.daemons:
                 daemon.kill()
@@ -424,11 +507,13 @@ def tools(cluster):
     for path in set(glob.glob(SOURCE + "/man/zkq-*.1")) - {SOURCE + "/man/zkq-worker.1", SOURCE + "/man/zkq-submit.1"}:
         os.symlink(stories.OPTIONS.build + "/zkq", os.path.join(folder, os.path.basename(path)[:-2]))
     for name, text in (
-            ("zkCli.sh", '%s -server "$ZKQ_ZK" "$@" 2>&1 | grep -v -E "%s"' % (CLI, CLI_LOG)),
-            ("mail", "cat > mail"), ("sudo", 'exec "$@"')):
+        ("zkCli.sh", '%s -server "$ZKQ_ZK" "$@" 2>&1 | grep -v -E "%s"' % (CLI, CLI_LOG)),
+        ("mail", "cat > mail"),
+        ("sudo", 'exec "$@"'),
+    ):
         with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
             file.write("#!/bin/sh\n%s\n" % text)
         os.chmod(os.path.join(folder, name), 0o755)
 
 
-ONLY = [word for word in os.environ.get("ZKQ_PAGES", "").split()]     # for a person who mends one page
+ONLY = [word for word in os.environ.get("ZKQ_PAGES", "").split()]  # for a person who mends one page

@@ -62,7 +62,7 @@ class Recovery(unittest.TestCase):
     def beating(self, cluster):
         """An exclusive task that writes down when it runs, and where; it ends when told."""
         ledger = Ledger(cluster.folder)
-        one, = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
+        (one,) = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
         cluster.wait(lambda: len(ledger.lines()) > 5, 20, "the task beats")
         return ledger, one
 
@@ -101,8 +101,11 @@ class Recovery(unittest.TestCase):
         for pid in pids:
             stories.suspend(pid)
         try:
-            cluster.wait(lambda: "w2" in {line[1] for line in ledger.lines() if len(line) == 3}, self.stopped_s(cluster) + 20,
-                         "the other has it")
+            cluster.wait(
+                lambda: "w2" in {line[1] for line in ledger.lines() if len(line) == 3},
+                self.stopped_s(cluster) + 20,
+                "the other has it",
+            )
         finally:
             for pid in reversed(pids):
                 try:
@@ -138,13 +141,18 @@ class Recovery(unittest.TestCase):
             cluster.ready(2)
             worker.suspend()
             # One that hangs would be killed then.
-            cluster.wait(lambda: "its runner is not responding" in cluster.zkq("worker", "list", "--json").stdout, 60,
-                         "the worker is unhealthy")
+            cluster.wait(
+                lambda: "its runner is not responding" in cluster.zkq("worker", "list", "--json").stdout,
+                60,
+                "the worker is unhealthy",
+            )
             pause(self.stopped_s(cluster))
             beats = len(ledger.lines())
             cluster.wait(lambda: len(ledger.lines()) > beats, 20, "the task still runs")
             worker.signal(signal.SIGCONT)
-            cluster.wait(lambda: "unhealthy" not in cluster.zkq("worker", "list", "--json").stdout, 30, "the worker is healthy")
+            cluster.wait(
+                lambda: "unhealthy" not in cluster.zkq("worker", "list", "--json").stdout, 30, "the worker is healthy"
+            )
             touch(ledger.path + ".go")
             self.assertEqual(cluster.result(one)["attempt"], 1)
             cluster.judge([one] + self.works(cluster), {"done"})
@@ -168,7 +176,7 @@ class Recovery(unittest.TestCase):
                 try:
                     os.kill(pid, signal.SIGCONT)
                 except ProcessLookupError:
-                    pass    # it was replaced
+                    pass  # it was replaced
             self.assertEqual(cluster.zkq("logs", ids[-1]).stdout, "x\n")
             touch(ledger.path + ".go")
             self.assertEqual(cluster.result(one)["state"], "done")
@@ -217,18 +225,30 @@ class Recovery(unittest.TestCase):
             cluster.ready(1)
             script = 'while ! [ -e "$1" ]; do sleep 0.05; done; exit 3'
             go = cluster.folder + "/go"
-            waited, = cluster.submit("sh", "-c", script, "sh", go)
+            (waited,) = cluster.submit("sh", "-c", script, "sh", go)
             # It may be stopped before it is connected, and that has a time limit.
-            commands = [["wait", "--timeout=100s", waited], ["submit", "-w", "sh", "-c", script, "sh", go], ["run", "sh", "-c", script, "sh", go]]
+            commands = [
+                ["wait", "--timeout=100s", waited],
+                ["submit", "-w", "sh", "-c", script, "sh", go],
+                ["run", "sh", "-c", script, "sh", go],
+            ]
             running = []
             for command in commands:
-                running.append(subprocess.Popen(
-                    cluster.program("zkq") + command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                    env=cluster.environment, cwd=cluster.folder, text=True))
+                running.append(
+                    subprocess.Popen(
+                        cluster.program("zkq") + command,
+                        stdin=subprocess.DEVNULL,
+                        stdout=subprocess.PIPE,
+                        stderr=subprocess.STDOUT,
+                        env=cluster.environment,
+                        cwd=cluster.folder,
+                        text=True,
+                    )
+                )
             cluster.wait(lambda: len(cluster.claims()) == 3, 20, "all three run")
             for one in running:
                 stories.suspend(one.pid)
-            pause(12)       # a session of theirs lasts 10 s
+            pause(12)  # a session of theirs lasts 10 s
             touch(go)
             cluster.wait(lambda: cluster.ended() == 3, 20, "the tasks end")
             for one in running:
@@ -255,7 +275,7 @@ class Recovery(unittest.TestCase):
             cluster.wait(lambda: "maxClientCnxns" in self.ping_in_vain(cluster), 30, "a command says why")
             rate = (self.refusals(cluster) - refused) / (time.monotonic() - begun)
             print("  refused %.0f times a second, of four processes" % rate)
-            self.assertLess(rate, 4 * 40)       # a 60th of the session time-out each, of 2 s
+            self.assertLess(rate, 4 * 40)  # a 60th of the session time-out each, of 2 s
             for other in others:
                 other.stop()
                 other.close()
@@ -296,7 +316,9 @@ class Recovery(unittest.TestCase):
                 daemon.signal(signal.SIGCONT)
             for daemon in daemons:
                 cluster.wait(lambda one=daemon: "maxClientCnxns" in one.log(), 30, "%s says why" % daemon.name)
-            cluster.wait(lambda: "maxClientCnxns" in cluster.zkq("doctor", "--timeout=2s").stdout, 30, "doctor does, too")
+            cluster.wait(
+                lambda: "maxClientCnxns" in cluster.zkq("doctor", "--timeout=2s").stdout, 30, "doctor does, too"
+            )
             for other in others:
                 other.stop()
                 other.close()
@@ -314,16 +336,25 @@ class Recovery(unittest.TestCase):
         with Cluster(own_server=True, short_timeouts=True) as cluster:
             hosts = cluster.folder + "/hosts"
             port = cluster.ensemble.servers[0].port
-            for name, text in (("hosts", "127.0.0.1 localhost\n"), ("resolv.conf", "nameserver 127.0.0.9\noptions timeout:1 attempts:1\n")):
+            for name, text in (
+                ("hosts", "127.0.0.1 localhost\n"),
+                ("resolv.conf", "nameserver 127.0.0.9\noptions timeout:1 attempts:1\n"),
+            ):
                 with open("%s/%s" % (cluster.folder, name), "w", encoding="ascii") as file:
                     file.write(text)
-            script = "mount --bind '%s' /etc/hosts && mount --bind '%s/resolv.conf' /etc/resolv.conf" % (hosts, cluster.folder)
+            script = "mount --bind '%s' /etc/hosts && mount --bind '%s/resolv.conf' /etc/resolv.conf" % (
+                hosts,
+                cluster.folder,
+            )
             plain, cluster.program = cluster.program, lambda name: self.in_namespace(script, plain(name))
             daemons = [cluster.dispatcher("d1", "zk.story:%d" % port), cluster.worker("w1", hosts="zk.story:%d" % port)]
             cluster.program = plain
             for daemon in daemons:
-                cluster.wait(lambda one=daemon: re.search(r"cannot be reached at zk\.story:\d+ for 3 s: \w", one.log()), 20,
-                             "%s says that the name is not known" % daemon.name)
+                cluster.wait(
+                    lambda one=daemon: re.search(r"cannot be reached at zk\.story:\d+ for 3 s: \w", one.log()),
+                    20,
+                    "%s says that the name is not known" % daemon.name,
+                )
             self.set_hosts(hosts, "127.0.0.1 localhost zk.story\n")
             cluster.ready(1, 45)
             ids = self.works(cluster)
@@ -372,7 +403,7 @@ class Recovery(unittest.TestCase):
                 stopped.append(pods[name])
                 ids += self.works(cluster)
                 start_pod(name)
-                pause(cluster.session_s)    # a session that was not restored expires in this time
+                pause(cluster.session_s)  # a session that was not restored expires in this time
                 self.assertEqual(sessions(), before)
             self.assertEqual([pod.swallowed for pod in stopped], [0] * len(stopped), "a stopped server was tried")
             cluster.judge(ids, {"done"})
@@ -424,14 +455,19 @@ class Recovery(unittest.TestCase):
             touch(clock)
             self.set_hosts(clock, "+0\n")
             plain = dict(cluster.environment)
-            cluster.environment.update(LD_PRELOAD=self.faketime(), FAKETIME_TIMESTAMP_FILE=clock, FAKETIME_NO_CACHE="1",
-                                       FAKETIME_DONT_FAKE_MONOTONIC="1", FAKETIME_DONT_RESET="1")
+            cluster.environment.update(
+                LD_PRELOAD=self.faketime(),
+                FAKETIME_TIMESTAMP_FILE=clock,
+                FAKETIME_NO_CACHE="1",
+                FAKETIME_DONT_FAKE_MONOTONIC="1",
+                FAKETIME_DONT_RESET="1",
+            )
             cluster.dispatcher("d1")
             cluster.worker("w1", 3)
             cluster.ready(1)
             jumping, cluster.environment = cluster.environment, plain
             ledger, one = self.beating(cluster)
-            limited, = cluster.submit("-t", "4s", "sleep", "1000")
+            (limited,) = cluster.submit("-t", "4s", "sleep", "1000")
             ids = []
             for offset in ("+1h", "-1h", "+1h", "+0"):
                 self.set_hosts(clock, offset + "\n")
@@ -450,8 +486,11 @@ class Recovery(unittest.TestCase):
             touch(ledger.path + ".go")
             self.assertEqual(cluster.result(one)["attempt"], 1)
             self.assertEqual(assert_no_overlap(ledger), 1)
-            hours = [float(hour) + float(minute) / 60 for daemon in cluster.daemons
-                     for hour, minute in re.findall(r"(?m)^\S+T(\d\d):(\d\d):", daemon.log())]
+            hours = [
+                float(hour) + float(minute) / 60
+                for daemon in cluster.daemons
+                for hour, minute in re.findall(r"(?m)^\S+T(\d\d):(\d\d):", daemon.log())
+            ]
             self.assertGreater(max(hours) - min(hours), 1.5, "the clocks did jump")
             found = cluster.judge(ids + [one])
             self.assertEqual((found.totals["leaders"], found.totals["revoked"]), (1, 0))
@@ -461,13 +500,18 @@ class Recovery(unittest.TestCase):
         """The server's clock determines ages, but a jump affects neither sessions nor leases."""
         if not shutil.which("faketime"):
             self.skipTest("faketime is missing")
-        cluster = Cluster(session_s=6, lost_after_s=20, own_server=True)     # a server is slow with it
+        cluster = Cluster(session_s=6, lost_after_s=20, own_server=True)  # a server is slow with it
         clock = cluster.folder + "/clock"
         touch(clock)
         self.set_hosts(clock, "+0\n")
         # The file is read once a second: a server asks for the time so often that it would do nothing else.
-        java = {"LD_PRELOAD": self.faketime(), "FAKETIME_TIMESTAMP_FILE": clock, "FAKETIME_CACHE_DURATION": "1",
-                "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_DONT_RESET": "1"}
+        java = {
+            "LD_PRELOAD": self.faketime(),
+            "FAKETIME_TIMESTAMP_FILE": clock,
+            "FAKETIME_CACHE_DURATION": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_DONT_RESET": "1",
+        }
         with unittest.mock.patch.dict(os.environ, java), cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
@@ -488,7 +532,9 @@ class Recovery(unittest.TestCase):
     @staticmethod
     def faketime():
         """The library that it preloads."""
-        done = subprocess.run(["faketime", "-f", "+1s", "sh", "-c", "echo $LD_PRELOAD"], capture_output=True, text=True, check=True)
+        done = subprocess.run(
+            ["faketime", "-f", "+1s", "sh", "-c", "echo $LD_PRELOAD"], capture_output=True, text=True, check=True
+        )
         return done.stdout.split()[-1]
 
     # ---- the tree is another one ----
@@ -497,8 +543,8 @@ class Recovery(unittest.TestCase):
         """A store that rejects lower fencing tokens keeps accepting tasks after an old data directory is restored, the
         tree is moved to another ensemble, and the server is emptied."""
         with Cluster(own_server=True, session_s=stories.SESSION_S) as cluster:
-            server, = cluster.ensemble.servers
-            for _ in range(50):     # an ensemble that has done something
+            (server,) = cluster.ensemble.servers
+            for _ in range(50):  # an ensemble that has done something
                 cluster.client.ensure_path("/other")
                 cluster.client.delete("/other")
             fences = []
@@ -507,7 +553,7 @@ class Recovery(unittest.TestCase):
                 """Daemons come, do a task, and go."""
                 daemons = [cluster.dispatcher("d1"), cluster.worker("w1")]
                 cluster.ready(1)
-                one, = cluster.submit("true")
+                (one,) = cluster.submit("true")
                 fences.append(cluster.result(one)["fence"])
                 self.assertEqual(fences, sorted(set(fences)))
                 for daemon in daemons:
@@ -556,7 +602,9 @@ class Recovery(unittest.TestCase):
             cluster.ready(1)
             inside = "/proc/%d/root%s" % (worker.pid, state)
             go = cluster.folder + "/go"
-            one, = cluster.submit("sh", "-c", 'while ! [ -e "$1" ]; do sleep 0.1; done; head -c 100000 /dev/zero; exit 4', "sh", go)
+            (one,) = cluster.submit(
+                "sh", "-c", 'while ! [ -e "$1" ]; do sleep 0.1; done; head -c 100000 /dev/zero; exit 4', "sh", go
+            )
             cluster.wait(cluster.claims, 20, "it runs")
             with open(inside + "/fill", "wb", buffering=0) as file:
                 try:
@@ -564,7 +612,9 @@ class Recovery(unittest.TestCase):
                         file.write(bytes(65536))
                 except OSError:
                     pass
-            cluster.wait(lambda: "unhealthy" in cluster.zkq("worker", "list").stdout, 20, "it says that it is unhealthy")
+            cluster.wait(
+                lambda: "unhealthy" in cluster.zkq("worker", "list").stdout, 20, "it says that it is unhealthy"
+            )
             self.assertRegex(cluster.zkq("doctor").stdout, r"Worker w1 is unhealthy: its disk is full")
             waits = cluster.submit_many([{"argv": ["true"]}] * 5)
             touch(go)
@@ -575,7 +625,9 @@ class Recovery(unittest.TestCase):
             self.assertEqual([cluster.state(task) for task in waits], ["waiting"] * 5)
             self.assertIn("workers are unhealthy", cluster.zkq("status").stdout)
             os.unlink(inside + "/fill")
-            cluster.wait(lambda: all(cluster.state(task) == "done" for task in waits), 30, "they run when there is room")
+            cluster.wait(
+                lambda: all(cluster.state(task) == "done" for task in waits), 30, "they run when there is room"
+            )
             self.assertNotIn("unhealthy", cluster.zkq("worker", "list").stdout)
             self.assertIn("disk space is available again", worker.log())
             cluster.judge([one] + waits)
@@ -587,7 +639,12 @@ class Recovery(unittest.TestCase):
         conditions.require_mounts()
         cluster = Cluster(own_server=True, short_timeouts=True)
         data = cluster.ensemble.servers[0].folder
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "none", data], capture_output=True, check=False).returncode != 0:
+        if (
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", "size=8m", "none", data], capture_output=True, check=False
+            ).returncode
+            != 0
+        ):
             shutil.rmtree(cluster.folder, ignore_errors=True)
             self.skipTest("no mounts can be made here")
         try:
@@ -620,7 +677,9 @@ class Recovery(unittest.TestCase):
                 cluster.ensemble.halt()
                 cluster.ensemble.start()
                 cluster.ready(1, 40)
-                cluster.wait(lambda: all(cluster.state(task) == "done" for task in accepted), 60, "what was accepted has run")
+                cluster.wait(
+                    lambda: all(cluster.state(task) == "done" for task in accepted), 60, "what was accepted has run"
+                )
                 ids += self.works(cluster)
                 self.all_alive(cluster)
                 for task in ids + accepted:
@@ -654,7 +713,10 @@ class Recovery(unittest.TestCase):
             cluster.wait(lambda: time.monotonic() > begun + 2, 20, "many leases")
             touch(ledger.path + ".go")
             result = cluster.result(one)
-            print("  with lost_after %s ms: state %s, attempt %d" % (smallest.group(1), result["state"], result["attempt"]))
+            print(
+                "  with lost_after %s ms: state %s, attempt %d"
+                % (smallest.group(1), result["state"], result["attempt"])
+            )
             self.assertEqual(result["state"], "done")
             assert_no_overlap(ledger)
             cluster.judge([one], {"done"})

@@ -14,7 +14,7 @@ from harness import stories
 from harness.proxy import Forwarder
 from harness.stories import Cluster, wall_ms
 
-RATE = 70       # tasks a second
+RATE = 70  # tasks a second
 TASK = json.dumps({"argv": ["sleep", "0.05"]}) + "\n"
 
 
@@ -30,8 +30,13 @@ class Failover(unittest.TestCase):
             cluster.ready(2)
             killed, begun = [], time.monotonic()
             with open(cluster.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
-                    cluster.program("zkq") + ["submit", "--stream=-"], stdin=subprocess.PIPE, stdout=ids, text=True,
-                    env=cluster.environment, cwd=cluster.folder) as submit:
+                cluster.program("zkq") + ["submit", "--stream=-"],
+                stdin=subprocess.PIPE,
+                stdout=ids,
+                text=True,
+                env=cluster.environment,
+                cwd=cluster.folder,
+            ) as submit:
                 for count in range(RATE * 2 * (kills + 1)):
                     submit.stdin.write(TASK)
                     submit.stdin.flush()
@@ -59,8 +64,12 @@ class Failover(unittest.TestCase):
         """This holds with and without a standby dispatcher."""
         for dispatchers in (1, 2):
             pauses = self.stream_with_kills(dispatchers)
-            stories.report_figure("pause in 9 of 10 kills, %d dispatchers" % dispatchers,
-                                  sorted(pauses)[len(pauses) * 9 // 10 - 1], "s", 0.5)
+            stories.report_figure(
+                "pause in 9 of 10 kills, %d dispatchers" % dispatchers,
+                sorted(pauses)[len(pauses) * 9 // 10 - 1],
+                "s",
+                0.5,
+            )
 
     def pause_without_a_leader(self, session_s, lost_after_s, count):
         """The leader's machine vanishes while many tasks of 50 ms wait for two workers: nobody starts it again, and the
@@ -75,7 +84,7 @@ class Failover(unittest.TestCase):
             cluster.wait(lambda: cluster.ended() >= 100, 60, "100 have ended")
             killed, leader = wall_ms(), cluster.leader()
             processes = (leader.process.pid, leader.pid)
-            for pid in processes:       # dead ones would be noticed by the other dispatcher, which runs on the same machine
+            for pid in processes:  # dead ones would be noticed by the other dispatcher, which runs on the same machine
                 stories.suspend(pid)
             cluster.wait_ended(count, 180)
             for pid in processes:
@@ -87,7 +96,9 @@ class Failover(unittest.TestCase):
     @stories.slow
     @stories.timed
     def test_prefetch_covers_loss_of_leader_machine(self):
-        stories.report_figure("pause after the loss of the leader's machine", self.pause_without_a_leader(4, 5, 1000), "s", 1)
+        stories.report_figure(
+            "pause after the loss of the leader's machine", self.pause_without_a_leader(4, 5, 1000), "s", 1
+        )
 
     @stories.timed
     def test_sessions_not_restored(self):
@@ -95,8 +106,8 @@ class Failover(unittest.TestCase):
         the old ones persist. A new task does not wait for the old sessions to expire."""
         # A server expires sessions only at a tick, so with this tick they persist. A long session timeout would do the
         # same, but the client library then waits long before it reconnects.
-        cluster = Cluster(lost_after_s=3600, tick_ms=10 ** 9)
-        server, = cluster.ensemble.servers
+        cluster = Cluster(lost_after_s=3600, tick_ms=10**9)
+        (server,) = cluster.ensemble.servers
         server.settings.append("minSessionTimeout=1000")
         with cluster, Forwarder((server.address, server.port), restores=False) as forwarder:
             cluster.environment["ZKQ_ZK"] = forwarder.endpoint

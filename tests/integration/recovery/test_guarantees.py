@@ -49,11 +49,14 @@ class Guarantees(unittest.TestCase):
 
             def submit(timeout):
                 with ReplyDropper(cluster.ensemble.address) as proxy:
-                    return cluster.zkq("submit", "--zk=" + proxy.endpoint + cluster.ensemble.chroot, "--timeout=" + timeout, *task)
+                    return cluster.zkq(
+                        "submit", "--zk=" + proxy.endpoint + cluster.ensemble.chroot, "--timeout=" + timeout, *task
+                    )
+
             done = conditions.with_short_timeout(submit, lambda done: "outcome unknown" in done.stderr)
             self.assertEqual(done.returncode, 75, done.stderr)
             self.assertIn("outcome unknown", done.stderr)
-            stored, = cluster.wait(cluster.live, 5, "the task is stored")
+            (stored,) = cluster.wait(cluster.live, 5, "the task is stored")
             ids = cluster.submit(*task)
             self.assertEqual(cluster.live(), [stored])
             cluster.worker("w1")
@@ -65,14 +68,16 @@ class Guarantees(unittest.TestCase):
         with Cluster(session_s=6, lost_after_s=9) as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
-            task, = cluster.submit("--retries=1", "sh", "-c", "sleep 0.2; kill -9 $PPID; sleep 1000")
+            (task,) = cluster.submit("--retries=1", "sh", "-c", "sleep 0.2; kill -9 $PPID; sleep 1000")
             for _ in range(5):
                 worker = cluster.worker("w1", 1)
                 worker.expected = True
                 cluster.wait(lambda: not worker.alive(), 30, "the task has killed its worker")
             cluster.worker("w1", 1)
             result = cluster.result(task)
-            self.assertEqual((result["state"], result["reason_code"], result["attempt"]), ("failed", "CrashLimit", 5), result)
+            self.assertEqual(
+                (result["state"], result["reason_code"], result["attempt"]), ("failed", "CrashLimit", 5), result
+            )
             cluster.judge([task], {"failed"})
 
     @stories.short
@@ -161,7 +166,7 @@ class Commands(unittest.TestCase):
         """A running task is stopped and starts again on the named worker."""
         with Cluster() as cluster:
             ledger = self.start(cluster)
-            task, = cluster.submit_many([gated_task(ledger)])
+            (task,) = cluster.submit_many([gated_task(ledger)])
             cluster.wait(ledger.lines, 30, "the task runs")
             cluster.worker("w2")
             cluster.ready(2)
@@ -175,6 +180,7 @@ class Commands(unittest.TestCase):
     def test_cron_resume(self):
         """A paused schedule skips its runs, and creates tasks again when it is resumed."""
         with Cluster() as cluster:
+
             def cursor():
                 return cluster.record(QUEUE + "/cursors/often") or {}
 

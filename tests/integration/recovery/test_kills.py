@@ -28,7 +28,7 @@ class Kills(unittest.TestCase):
             slots = {"w1": 2, "w2": 3, "w3": 3}
             workers = {name: cluster.worker(name, slots[name]) for name in slots}
             cluster.ready(3)
-            kills = []      # (what, wall_ms, session of the leader that was killed)
+            kills = []  # (what, wall_ms, session of the leader that was killed)
 
             def kill_leader(restart):
                 leader = cluster.leader()
@@ -79,13 +79,19 @@ class Kills(unittest.TestCase):
                 return True
 
             # The first leader is succeeded when its session is over, the second one at once: it is started again.
-            plan = [lambda: kill_leader(False), lambda: kill_coordinator("w1"), lambda: kill_runner("w2"), kill_server,
-                    lambda: kill_leader(True), lambda: lose_worker("w3"), lambda: kill_coordinator("w2")]
+            plan = [
+                lambda: kill_leader(False),
+                lambda: kill_coordinator("w1"),
+                lambda: kill_runner("w2"),
+                kill_server,
+                lambda: kill_leader(True),
+                lambda: lose_worker("w3"),
+                lambda: kill_coordinator("w2"),
+            ]
             # These two keep a claim on the workers that are killed, however fast the other tasks end.
             gate = cluster.folder + "/gate"
             waiting = ["sh", "-c", 'until [ -e "$0" ]; do sleep 0.2; done', gate]
-            ids = cluster.submit_many([{"argv": waiting, "where": "worker==" + name}
-                                       for name in ("w2", "w3")])
+            ids = cluster.submit_many([{"argv": waiting, "where": "worker==" + name} for name in ("w2", "w3")])
             cluster.wait(lambda: cluster.claims("w2") and cluster.claims("w3"), 30, "both workers have a claim")
             # To measure pauses, all tasks must wait from the start. Otherwise each kill is followed by new tasks.
             portion = count // (len(plan) + 3)

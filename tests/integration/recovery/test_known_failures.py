@@ -8,7 +8,7 @@ import unittest
 
 from harness.stories import Cluster, Ledger
 
-BEAT = ('echo "$ZKQ_ID" "$ZKQ_FENCE" "$ZKQ_WORKER" >> "$1"; while [ ! -e "$1.go" ]; do sleep 0.05; done')
+BEAT = 'echo "$ZKQ_ID" "$ZKQ_FENCE" "$ZKQ_WORKER" >> "$1"; while [ ! -e "$1.go" ]; do sleep 0.05; done'
 
 
 class KnownFailures(unittest.TestCase):
@@ -23,8 +23,14 @@ class KnownFailures(unittest.TestCase):
             short = cluster.zkq("submit", "--timeout=1s", "--", "true")
             self.assertIn(short.returncode, (69, 75), short.stderr)
             self.assertEqual(short.stdout, "")
-            waits = subprocess.Popen(cluster.program("zkq") + ["submit", "--timeout=1h", "--", "true"], text=True,
-                                     stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=cluster.environment, cwd=cluster.folder)
+            waits = subprocess.Popen(
+                cluster.program("zkq") + ["submit", "--timeout=1h", "--", "true"],
+                text=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                env=cluster.environment,
+                cwd=cluster.folder,
+            )
             try:
                 with self.assertRaises(subprocess.TimeoutExpired):
                     waits.wait(2)
@@ -42,7 +48,7 @@ class KnownFailures(unittest.TestCase):
 
     def test_elasticjob_zookeeper_election_causes_no_failover(self):
         """In ElasticJob, a ZooKeeper election caused running jobs to be considered lost and started elsewhere."""
-        session_s = 30     # the election must end within the session timeout
+        session_s = 30  # the election must end within the session timeout
         with Cluster(3, session_s=session_s, lost_after_s=2 * session_s) as cluster:
             ledger = Ledger(cluster.folder)
             daemons = [cluster.dispatcher("d1"), cluster.dispatcher("d2"), cluster.worker("w1"), cluster.worker("w2")]
@@ -67,5 +73,7 @@ class KnownFailures(unittest.TestCase):
 
     def sessions(self, cluster):
         """Who owns the workers' entries."""
-        return {name: cluster.client.get("%s/workers/%s" % (cluster.root, name))[1].owner_session_id
-                for name in cluster.children(cluster.root + "/workers")}
+        return {
+            name: cluster.client.get("%s/workers/%s" % (cluster.root, name))[1].owner_session_id
+            for name in cluster.children(cluster.root + "/workers")
+        }

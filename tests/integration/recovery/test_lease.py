@@ -31,15 +31,18 @@ class Lease(unittest.TestCase):
         cluster.dispatcher("d1")
         cut = cluster.worker("cut", slots, hosts=proxy.endpoint + cluster.ensemble.chroot)
         cluster.ready(1)
-        one, = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
+        (one,) = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
         cluster.wait(lambda: len(ledger.lines()) > 5, 20, "the task beats")
         cluster.worker("other", 1)
         cluster.ready(2)
         return ledger, cut, one
 
     def wait_for_successor(self, cluster, ledger):
-        cluster.wait(lambda: [line[1] for line in ledger.lines()].count("other") > 5,
-                     cluster.session_s + cluster.lost_after_s + 30, "the other worker runs it")
+        cluster.wait(
+            lambda: [line[1] for line in ledger.lines()].count("other") > 5,
+            cluster.session_s + cluster.lost_after_s + 30,
+            "the other worker runs it",
+        )
 
     def check_first_copy_dies(self, cluster, ledger, cut, one):
         """Once the worker is reachable again, it kills its copy without resuming it."""
@@ -75,8 +78,11 @@ class Lease(unittest.TestCase):
             cluster.wait(lambda: len(started.lines()) == len(more), 20, "all run")
             proxy.cut()
             self.wait_for_successor(cluster, ledger)
-            cluster.wait(lambda: set(re.findall(r"task (\S+): (?:paused|killed): ", cut.log())) == {one, *more}, 20,
-                         "the log names each task")
+            cluster.wait(
+                lambda: set(re.findall(r"task (\S+): (?:paused|killed): ", cut.log())) == {one, *more},
+                20,
+                "the log names each task",
+            )
             proxy.forward()
             cluster.wait(lambda: len(cluster.children(stories.ROOT + "/workers")) == 2, 30, "it comes back")
             self.check_first_copy_dies(cluster, ledger, cut, one)
@@ -102,7 +108,7 @@ class Lease(unittest.TestCase):
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
             cut.suspend()
-            cut.expected = True     # it is killed if a busy machine delays the watchdog as well
+            cut.expected = True  # it is killed if a busy machine delays the watchdog as well
             proxy.cut()
             self.wait_for_successor(cluster, ledger)
             cut.signal(signal.SIGCONT)
@@ -150,21 +156,28 @@ class Lease(unittest.TestCase):
         coordinator = cluster.coordinator_pid("cut")
         dispatcher.terminate()
         proxy.cut()
-        cluster.wait(lambda: "task %s: paused: " % ids[0] in worker.log(), 3 * cluster.lost_after_s, "the task is paused")
+        cluster.wait(
+            lambda: "task %s: paused: " % ids[0] in worker.log(), 3 * cluster.lost_after_s, "the task is paused"
+        )
         return ledger, worker, coordinator, ids
 
     def test_paused_task_resumes(self):
         conditions.require_pausing()
         with Cluster(lost_after_s=PAUSE_LOST_AFTER_S) as cluster, self.proxied(cluster) as proxy:
-            ledger, worker, coordinator, (one, never, briefly) = self.pause_tasks(cluster, proxy, "--pause-limit=0", "--pause-limit=3s")
+            ledger, worker, coordinator, (one, never, briefly) = self.pause_tasks(
+                cluster, proxy, "--pause-limit=0", "--pause-limit=3s"
+            )
             beats = len(ledger.lines())
             # Neither a signal nor a new coordinator ends the pause.
             for pid in stories.processes_in(worker.work_dir):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
             os.kill(coordinator, signal.SIGKILL)
-            cluster.wait(lambda: all("task %s: killed: " % task in worker.log() for task in (never, briefly)), 30,
-                         "the pause limits are enforced")
+            cluster.wait(
+                lambda: all("task %s: killed: " % task in worker.log() for task in (never, briefly)),
+                30,
+                "the pause limits are enforced",
+            )
             self.assertEqual(len(ledger.lines()), beats)
             proxy.forward()
             cluster.wait(lambda: len(ledger.lines()) > beats, 60, "the task continues")
@@ -175,7 +188,10 @@ class Lease(unittest.TestCase):
             self.assertGreater(shown["paused_seconds"], 1)
             for task, paused in ((never, False), (briefly, True)):
                 result = cluster.result(task)
-                self.assertEqual((result["state"], result["reason_code"], "paused_seconds" in result), ("lost", "LeaseExpired", paused))
+                self.assertEqual(
+                    (result["state"], result["reason_code"], "paused_seconds" in result),
+                    ("lost", "LeaseExpired", paused),
+                )
             cluster.judge([one, never, briefly])
 
     @stories.slow
@@ -185,9 +201,13 @@ class Lease(unittest.TestCase):
             ledger, worker, _, (one,) = self.pause_tasks(cluster, proxy)
             beats = len(ledger.lines())
             cluster.dispatcher("d2")
-            conditions.with_short_timeout(lambda timeout: cluster.zkq("cancel", "--timeout=" + timeout, one),
-                                          lambda done: "requested" in done.stdout)
-            cluster.wait(lambda: "STOPPING" in cluster.zkq("show", one).stdout, 15, "the worker has an order to stop it")
+            conditions.with_short_timeout(
+                lambda timeout: cluster.zkq("cancel", "--timeout=" + timeout, one),
+                lambda done: "requested" in done.stdout,
+            )
+            cluster.wait(
+                lambda: "STOPPING" in cluster.zkq("show", one).stdout, 15, "the worker has an order to stop it"
+            )
             proxy.forward()
             self.assertEqual(cluster.result(one, 60)["state"], "cancelled")
             cluster.wait(lambda: not stories.processes_in(worker.work_dir), 30, "its processes are gone")
@@ -216,11 +236,14 @@ class Lease(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 1)
             cluster.ready(1)
-            one, = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
+            (one,) = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
             cluster.wait(lambda: len(ledger.lines()) > 5, 20, "the task beats")
             twin = cluster.worker("w1", 1, extra=("--state-dir=%s/state-twin" % cluster.folder,))
-            cluster.wait(lambda: "another worker named w1" in twin.log() or "taking over its name" in twin.log(), 20,
-                         "the second worker of that name has decided")
+            cluster.wait(
+                lambda: "another worker named w1" in twin.log() or "taking over its name" in twin.log(),
+                20,
+                "the second worker of that name has decided",
+            )
             self.assertNotIn("taking over its name", twin.log())
             beats = len(ledger.lines())
             cluster.wait(lambda: len(ledger.lines()) > beats + 20, 8, "it still beats")
@@ -237,8 +260,11 @@ class Lease(unittest.TestCase):
             cut_at = time.clock_gettime(time.CLOCK_BOOTTIME)
             cluster.wait(lambda: float(ledger.lines()[-1][2]) > cut_at + 0.5, 20, "the task runs during the cut")
             proxy.forward()
-            cluster.wait(lambda: float(ledger.lines()[-1][2]) > cut_at + cluster.lost_after_s, 60,
-                         "the task outlives the lease that it had before the cut")
+            cluster.wait(
+                lambda: float(ledger.lines()[-1][2]) > cut_at + cluster.lost_after_s,
+                60,
+                "the task outlives the lease that it had before the cut",
+            )
             self.end(cluster, ledger, one)
             self.assertEqual(len({line[0] for line in ledger.lines()}), 1)
             cluster.judge([one], {"done"})

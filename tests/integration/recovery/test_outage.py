@@ -35,13 +35,15 @@ class Outage(unittest.TestCase):
     def beating(self, cluster, name, *options):
         """A task that writes until it is told to end; its ledger and id."""
         ledger = Ledger(cluster.folder, name)
-        one, = cluster.submit(*options, "--", "sh", "-c", BEAT, "sh", ledger.path)
+        (one,) = cluster.submit(*options, "--", "sh", "-c", BEAT, "sh", ledger.path)
         cluster.wait(lambda: len(ledger.lines()) > 5, 20, "the %s task beats" % name)
         return ledger, one
 
     def processes(self, cluster):
         """Pids of all that must outlive it: of the workers, the coordinators, too."""
-        return [daemon.pid for daemon in cluster.daemons if daemon.alive()] + [cluster.coordinator_pid(name) for name in ("w1", "w2")]
+        return [daemon.pid for daemon in cluster.daemons if daemon.alive()] + [
+            cluster.coordinator_pid(name) for name in ("w1", "w2")
+        ]
 
     def outage(self, servers, seconds, *options, **timeouts):
         """Returns the result of an exclusive task, submitted with the options, that was running when the outage
@@ -65,14 +67,20 @@ class Outage(unittest.TestCase):
             def over():
                 self.assertEqual([daemon.name for daemon in cluster.daemons if not daemon.alive()], [])
                 return time.clock_gettime(time.CLOCK_BOOTTIME) >= halted + seconds
+
             stories.wait_until(over, seconds + 10, "the outage is over")
             # Without a proof of its claim an exclusive task stops in time, and nobody starts it meanwhile; the other
             # one runs on.
-            stories.wait_until(lambda: float(overlap.lines()[-1][2]) > float(exclusive.lines()[-1][2]) + 2, 10,
-                               "the exclusive task has stopped while the other one runs")
+            stories.wait_until(
+                lambda: float(overlap.lines()[-1][2]) > float(exclusive.lines()[-1][2]) + 2,
+                10,
+                "the exclusive task has stopped while the other one runs",
+            )
             last = float(exclusive.lines()[-1][2])
             stories.report_figure("an exclusive task stops after the servers", last - halted, "s", cluster.lost_after_s)
-            stories.wait_until(lambda: float(overlap.lines()[-1][2]) > halted + seconds, 10, "the other task outlasts the outage")
+            stories.wait_until(
+                lambda: float(overlap.lines()[-1][2]) > halted + seconds, 10, "the other task outlasts the outage"
+            )
             beats = len(exclusive.lines())
             cluster.ensemble.start()
             again = stories.wall_ms()
@@ -84,7 +92,9 @@ class Outage(unittest.TestCase):
             cluster.wait_ended(422, 120)
             self.assertEqual(self.processes(cluster), before)
             result = cluster.result(first)
-            print("  it ended as attempt %d, after %.1f s of pause" % (result["attempt"], result.get("paused_seconds", 0)))
+            print(
+                "  it ended as attempt %d, after %.1f s of pause" % (result["attempt"], result.get("paused_seconds", 0))
+            )
             assert_no_overlap(exclusive)
             found = cluster.judge([first, second] + ids + more, {"done"})
             resumed = min(task.ended_ms for task in found.ended() if task.ended_ms >= again)

@@ -23,19 +23,36 @@ class Restore(unittest.TestCase):
             cluster.ready()
             daemons.append(cluster.store())
             order, ticks = Ledger(cluster.folder, "order"), Ledger(cluster.folder, "ticks")
-            stages = [{"label": name, "argv": ["sh", "-c", "echo %s >>%s; until [ -e %s/%s ]; do sleep 0.05; done; echo %s-ends >>%s" % (
-                name, order.path, cluster.folder, gate, name, order.path)], **({"after": [after]} if after else {})}
-                      for name, after, gate in (("a", None, "go1"), ("b", "a", "go1"), ("c", "b", "go2"))]
-            job, = cluster.submit("--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
-            self.assertEqual(cluster.zkq("cron", "set", "tick", "--every=1s", "--shell", "echo >>" + ticks.path).returncode, 0)
+            stages = [
+                {
+                    "label": name,
+                    "argv": [
+                        "sh",
+                        "-c",
+                        "echo %s >>%s; until [ -e %s/%s ]; do sleep 0.05; done; echo %s-ends >>%s"
+                        % (name, order.path, cluster.folder, gate, name, order.path),
+                    ],
+                    **({"after": [after]} if after else {}),
+                }
+                for name, after, gate in (("a", None, "go1"), ("b", "a", "go1"), ("c", "b", "go2"))
+            ]
+            (job,) = cluster.submit("--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
+            self.assertEqual(
+                cluster.zkq("cron", "set", "tick", "--every=1s", "--shell", "echo >>" + ticks.path).returncode, 0
+            )
             cluster.wait(order.lines, 30, "the first stage runs")
 
             cluster.ensemble.back_up()
             os.mknod(cluster.folder + "/go1")
-            cluster.submit_many([{"noop": True}] * 600)     # the queue gets a new segment
+            cluster.submit_many([{"noop": True}] * 600)  # the queue gets a new segment
             cluster.wait(lambda: ["c"] in order.lines(), 30, "the last stage runs")
-            with subprocess.Popen(cluster.program("zkq") + ["run", "--name=forgotten", "--shell", "echo runs; sleep 600"], text=True,
-                                  env=cluster.environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as forgotten:
+            with subprocess.Popen(
+                cluster.program("zkq") + ["run", "--name=forgotten", "--shell", "echo runs; sleep 600"],
+                text=True,
+                env=cluster.environment,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+            ) as forgotten:
                 try:
                     self.assertEqual(forgotten.stdout.readline(), "runs\n")
                     self.assertEqual([daemon.name for daemon in daemons if MESSAGE in daemon.log()], [])
@@ -48,7 +65,9 @@ class Restore(unittest.TestCase):
             self.assertIn("ZooKeeper restored", errors)
             self.assertNotIn("continues", errors)
 
-            cluster.wait(lambda: all(MESSAGE in daemon.log() for daemon in daemons), 30, "every daemon logs the restore")
+            cluster.wait(
+                lambda: all(MESSAGE in daemon.log() for daemon in daemons), 30, "every daemon logs the restore"
+            )
             cluster.wait(lambda: ["c"] in order.lines()[before:], 60, "the last stage runs again")
             os.mknod(cluster.folder + "/go2")
             self.assertEqual(cluster.result(job)["state"], "done")

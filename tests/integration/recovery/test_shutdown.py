@@ -53,8 +53,10 @@ class Drain(unittest.TestCase):
             cluster.dispatcher("d1")
             leaving = cluster.worker("w1", 1)
             cluster.ready(1)
-            script = """trap 'sleep 0.2; touch "$1.saved"; exit 1' TERM; touch "$1.ready"; while :; do sleep 0.1; done"""
-            one, = cluster.submit_many([noting(ledger, script)])
+            script = (
+                """trap 'sleep 0.2; touch "$1.saved"; exit 1' TERM; touch "$1.ready"; while :; do sleep 0.1; done"""
+            )
+            (one,) = cluster.submit_many([noting(ledger, script)])
             cluster.wait(lambda: os.path.exists(ledger.path + ".ready"), 20, "the task handles SIGTERM")
             leaving.expected = True
             leaving.signal(signal.SIGINT)
@@ -69,7 +71,7 @@ class Drain(unittest.TestCase):
             cluster.dispatcher("d1")
             leaving = cluster.worker("w1", 1, extra=["--drain-deadline=1s"])
             cluster.ready(1)
-            one, = cluster.submit_many([noting(ledger, '[ -e "$1.go" ] || exec sleep 1000')])
+            (one,) = cluster.submit_many([noting(ledger, '[ -e "$1.go" ] || exec sleep 1000')])
             cluster.wait(ledger.lines, 20, "the task runs")
             self.assertEqual(leaving.terminate(), 0)
             self.assertFalse(running(int(ledger.lines()[0][2])))
@@ -124,6 +126,6 @@ class Restart(unittest.TestCase):
             cluster.submit("-w", "true")
             first.kill()
             cluster.dispatcher("d1")
-            one, = cluster.submit("true")
+            (one,) = cluster.submit("true")
             cluster.result(one, 12)
             cluster.judge([one], {"done"})

@@ -37,6 +37,7 @@ class Versions(unittest.TestCase):
             def load():
                 while not over.is_set():
                     ids.extend(cluster.submit_many([{"argv": ["true"]}] * 20))
+
             submitter = threading.Thread(target=load)
             submitter.start()
             try:

@@ -12,22 +12,25 @@ from harness.stories import Cluster
 CRON = "/usr/sbin/cron"
 
 # The machine's own crontabs and cron's pid file are hidden in a private mount namespace. cron exits when the test does.
-PRIVATE_CRON = """set -e
+PRIVATE_CRON = (
+    """set -e
 mount --make-rprivate /
 for directory in /run /var/spool/cron /etc/cron.d; do mount -t tmpfs none $directory; done
 mount --bind /dev/null /etc/crontab
 mkdir /var/spool/cron/crontabs
 crontab -
 exec setpriv --pdeathsig KILL %s -f -L 0
-""" % CRON
+"""
+    % CRON
+)
 
-VARIABLES = '''PLAIN = a b # c
+VARIABLES = """PLAIN = a b # c
 QUOTED=" x "
 LITERAL=$HOME/~
 EMPTY=""
 LOGNAME=ignored
 MAILTO=nobody@localhost
-'''
+"""
 
 # Each job writes the file that is named after it into its working directory, which is HOME.
 JOBS = {
@@ -36,7 +39,7 @@ JOBS = {
     "split": r"cat >split; : \\%input",
     "input": r"cat >input%a\\b\%c\\%d\x%%e",
     "variables": r'echo "[$PLAIN][$QUOTED][$LITERAL][${EMPTY-unset}][$MAILTO][$SHELL][${LOGNAME#ignored}]" '
-                 r'| sed "s/\[[a-z_-][a-z_-]*\]$/[user]/" >variables',
+    r'| sed "s/\[[a-z_-][a-z_-]*\]$/[user]/" >variables',
     "comment": "echo a >comment # b",
     # These outlast the grace that a worker gives to orphaned processes.
     "final": "nohup sh -c 'sleep 12; echo ran >final' >/dev/null 2>&1 &",
@@ -49,10 +52,21 @@ JOBS = {
 def time_cases(today):
     """Returns expressions that match every minute of today, or none."""
     weekday, other_weekday, other_day = today.isoweekday(), today.isoweekday() % 7 + 1, today.day % 28 + 1
-    return ["* * %s * %s" % days for days in (
-        (today.day, other_weekday), (other_day, weekday), (other_day, other_weekday), ("*/1", other_weekday),
-        (today.day, "*/7"), ("*/2", weekday), ("*/40", "*"), ("%d-31/40" % today.day, "*"), ("*", weekday % 7),
-        ("*", today.strftime("%a").upper()))]
+    return [
+        "* * %s * %s" % days
+        for days in (
+            (today.day, other_weekday),
+            (other_day, weekday),
+            (other_day, other_weekday),
+            ("*/1", other_weekday),
+            (today.day, "*/7"),
+            ("*/2", weekday),
+            ("*/40", "*"),
+            ("%d-31/40" % today.day, "*"),
+            ("*", weekday % 7),
+            ("*", today.strftime("%a").upper()),
+        )
+    ]
 
 
 def read_files(directory):
@@ -74,13 +88,17 @@ class DebianCron(unittest.TestCase):
         zone = "Etc/GMT%+d" % (now.hour - 12)
         times = time_cases(now)
         with Cluster() as cluster:
+
             def crontab(name):
                 home = os.path.join(cluster.folder, name)
                 os.mkdir(home)
                 os.chmod(home, 0o777)
                 return home, "HOME=%s\n%s%s%s" % (
-                    home, VARIABLES, "".join("* * * * * %s\n" % job for job in JOBS.values()),
-                    "".join("%s echo ran >times%d\n" % (text, index) for index, text in enumerate(times)))
+                    home,
+                    VARIABLES,
+                    "".join("* * * * * %s\n" % job for job in JOBS.values()),
+                    "".join("%s echo ran >times%d\n" % (text, index) for index, text in enumerate(times)),
+                )
 
             def all_jobs_wrote(home):
                 return all(map(read_files(home).get, JOBS))
@@ -90,8 +108,12 @@ class DebianCron(unittest.TestCase):
             cluster.worker("w1", len(JOBS) + len(times))
             cluster.ready(1)
             cron_home, text = crontab("cron")
-            with subprocess.Popen(["unshare", "-m", "sh", "-c", PRIVATE_CRON], stdin=subprocess.PIPE, text=True,
-                                  env={"PATH": "/usr/sbin:/usr/bin:/bin", "TZ": zone}) as cron:
+            with subprocess.Popen(
+                ["unshare", "-m", "sh", "-c", PRIVATE_CRON],
+                stdin=subprocess.PIPE,
+                text=True,
+                env={"PATH": "/usr/sbin:/usr/bin:/bin", "TZ": zone},
+            ) as cron:
                 try:
                     cron.stdin.write(text)
                     cron.stdin.close()

@@ -60,7 +60,11 @@ class Files(unittest.TestCase):
 
     def test_pauses_and_users(self):
         def paused():
-            return {item["name"]: item.get("paused_reason") for item in json.loads(self.cron("list --json").stdout)["items"] if item["paused"]}
+            return {
+                item["name"]: item.get("paused_reason")
+                for item in json.loads(self.cron("list --json").stdout)["items"]
+                if item["paused"]
+            }
 
         reason = 'deletes $HOME: "live"'
         self.cron("set purge --at 03:00 -- true")
@@ -81,7 +85,11 @@ class Files(unittest.TestCase):
         self.cron("pause purge")
         self.assertIn("ends the pause", self.cron("apply --prune -q empty.yaml").stderr)
         actions = ["created", "paused", "removed", "created", "changed", "resumed", "changed", "paused", "removed"]
-        self.cluster.wait(lambda: re.findall(r"schedule purge (\w+) by \S+@", self.dispatcher.log()) == actions, 30, "all changes are logged")
+        self.cluster.wait(
+            lambda: re.findall(r"schedule purge (\w+) by \S+@", self.dispatcher.log()) == actions,
+            30,
+            "all changes are logged",
+        )
 
     def test_recreated_schedule_waits(self):
         self.cron("set load --at '0 3 29 2 *' --shell 'until [ -e %s/go ]; do sleep 0.1; done'" % self.top)
@@ -91,8 +99,11 @@ class Files(unittest.TestCase):
         self.assertIn(old, self.cron("remove -q load").stderr)
         self.cron("set load --at '0 3 29 2 *' -- test -e %s/go" % self.top)
         new = self.cron("run load").stdout.strip()
-        self.cluster.wait(lambda: old in self.cron("show load --json").stdout and self.dispatcher.log().count("load created") == 2,
-                          30, "the leader knows the new schedule")
+        self.cluster.wait(
+            lambda: old in self.cron("show load --json").stdout and self.dispatcher.log().count("load created") == 2,
+            30,
+            "the leader knows the new schedule",
+        )
         self.write("go", "")
         self.assertEqual(self.cluster.zkq("wait", old, new).returncode, 0)
         self.assertRegex(self.cluster.result(new)["submitter"], "@")
@@ -100,7 +111,9 @@ class Files(unittest.TestCase):
     @stories.sanitized
     @stories.short
     def test_apply_and_export(self):
-        text = "queue: default\nat: '@yearly'\nschedules:\n" + "".join("  s%d: {command: ./job.sh %d}\n" % (i, i) for i in range(20))
+        text = "queue: default\nat: '@yearly'\nschedules:\n" + "".join(
+            "  s%d: {command: ./job.sh %d}\n" % (i, i) for i in range(20)
+        )
         self.write("s.yaml", "tz: Asia/Tokyo\n" + text)
         self.cluster.zkq("queue", "create", "other")
         self.cron("set -Q other foreign --at=@yearly true")
@@ -110,9 +123,14 @@ class Files(unittest.TestCase):
         self.cron("pause s1")
         before = self.records()
         text = text.replace("job.sh 1}", "job.sh 1, mem: 1G}").replace("  s2:", "#")
-        for line, message in (("z: {shell: a, at: 61 * * * *}", "line 24: at: "), ("z: {shell: a, tz: Mars}", "line 24: tz: "),
-                              ("a.b: {shell: a}", "line 24: "), ("z: {shell: a, restart: always}", "line 24: restart: "),
-                              ("z: {shell: a, after: s1}", "line 24: after: "), ("z: {file: s.yaml}", "line 3: schedules: ")):
+        for line, message in (
+            ("z: {shell: a, at: 61 * * * *}", "line 24: at: "),
+            ("z: {shell: a, tz: Mars}", "line 24: tz: "),
+            ("a.b: {shell: a}", "line 24: "),
+            ("z: {shell: a, restart: always}", "line 24: restart: "),
+            ("z: {shell: a, after: s1}", "line 24: after: "),
+            ("z: {file: s.yaml}", "line 3: schedules: "),
+        ):
             self.write("s.yaml", text + "  " + line)
             self.assertIn(message, self.cron("apply --prune s.yaml", 65).stderr)
         self.write("s.yaml", text.partition("\n")[2])
@@ -136,14 +154,26 @@ class Files(unittest.TestCase):
         self.write("items", "no\n1.10\n")
         self.write("binary", "a\0\n b \n\n")
         self.write("tasks", '{"noop":true}\n{"argv":["./job.sh"],"stdout":"o","return":["o"],"on":"w1"}\n')
-        self.write("variables.yaml", "env: {A: $B$$C}\nstages: [{command: a $A, return: $A}, {shell: [a && b, c], args: $A}, {shell: a, after: []}]")
+        self.write(
+            "variables.yaml",
+            "env: {A: $B$$C}\nstages: [{command: a $A, return: $A}, {shell: [a && b, c], args: $A}, {shell: a, after: []}]",
+        )
         (self.top / "lib/empty").mkdir()
-        for number, options in enumerate((
-                "./lines.sh", "--commands=items -j1 --max-fails=0", "--file=tasks", "--array=5-9 -n x ./job.sh {}",
-                "-C / ./absent '' ' #' \udcff", "-i binary -eA= -eB='a: b\n' --at-most-once --umask=027 --shell='a\n  b\n'",
-                "--shell='set -e; a\nb'", "-n '$a' -e 'A=$B$$' --description='$c' echo '$d'", "variables.yaml",
+        for number, options in enumerate(
+            (
+                "./lines.sh",
+                "--commands=items -j1 --max-fails=0",
+                "--file=tasks",
+                "--array=5-9 -n x ./job.sh {}",
+                "-C / ./absent '' ' #' \udcff",
+                "-i binary -eA= -eB='a: b\n' --at-most-once --umask=027 --shell='a\n  b\n'",
+                "--shell='set -e; a\nb'",
+                "-n '$a' -e 'A=$B$$' --description='$c' echo '$d'",
+                "variables.yaml",
                 "--mem=1500000 --gpus=0.5 --mutex=m --limit=l:2 --spread=zone:1 --where=a --where=b -t90s500ms --warn-signal=USR1@5s "
-                "-r2 --retry-on=1-3,timeout --secret=S -p0 --overlap=queue --start-within=1h --near=/eu --preemptible true")):
+                "-r2 --retry-on=1-3,timeout --secret=S -p0 --overlap=queue --start-within=1h --near=/eu --preemptible true",
+            )
+        ):
             self.cron("set s%d --every=300d %s" % (number, options))
         for name, text in ("p.yaml", PIPELINE), ("own", "own\n"), ("first.sh", SCRIPT):
             self.write("sub/" + name, text)
@@ -159,16 +189,20 @@ class Files(unittest.TestCase):
     def test_export_of_a_script_as_data(self):
         self.write("lines.sh", "#!/bin/sh\n#ZKQ --cpus 2\n")
         self.write("items", "wc lines.sh\ntrue\n")
-        for number, command in enumerate(("wc lines.sh", "--shell='wc lines.sh'", "--array=1-2 wc lines.sh",
-                                          "--commands=items", "./job.sh lines.sh")):
+        for number, command in enumerate(
+            ("wc lines.sh", "--shell='wc lines.sh'", "--array=1-2 wc lines.sh", "--commands=items", "./job.sh lines.sh")
+        ):
             self.cron("set s%d --every=300d --ignore-directives --send=lines.sh %s" % (number, command))
         self.check_export()
 
     def test_edit_of_exported_directives(self):
         script = "#!/bin/sh\n#ZKQ -e A=%s\necho $A\n"
         self.write("lines.sh", script % "old")
-        self.write("s.yaml", "at: '@yearly'\nschedules:\n  s: {command: ./lines.sh}\n"
-                   "  p: {stages: [{command: ./lines.sh}, {command: ./lines.sh, send: lib}, {command: ./job.sh}]}")
+        self.write(
+            "s.yaml",
+            "at: '@yearly'\nschedules:\n  s: {command: ./lines.sh}\n"
+            "  p: {stages: [{command: ./lines.sh}, {command: ./lines.sh, send: lib}, {command: ./job.sh}]}",
+        )
         self.cron("apply s.yaml")
         self.cron("export out/")
         for name in "out/schedules.d/s/lines.sh", "out/schedules.d/p/lines.sh", "out/schedules.d/p/stage-2/lines.sh":
@@ -181,7 +215,9 @@ class Files(unittest.TestCase):
 
     @stories.sanitized
     def test_changed_files_are_named(self):
-        self.write("s.yaml", "schedules:\n  s: {at: '@yearly', stages: {a: {command: ./job.sh}, b: {shell: ls, send: lib}}}")
+        self.write(
+            "s.yaml", "schedules:\n  s: {at: '@yearly', stages: {a: {command: ./job.sh}, b: {shell: ls, send: lib}}}"
+        )
         self.assertIn("  + file: lib/text\n", self.cron("apply s.yaml").stdout)
         (self.top / "lib/text").rename(self.top / "lib/moved")
         self.assertEqual(self.cron("apply s.yaml").stdout, "s: changed\n  - file: lib/text\n  + file: lib/moved\n")
@@ -201,7 +237,9 @@ class Files(unittest.TestCase):
         (self.top / "lib/large").chmod(0o600)
         self.cron("apply --dry-run s.yaml")
         self.write("lib/large", random.Random(2).randbytes(1500000).hex())
-        self.assertEqual(self.cron("apply --dry-run s.yaml", 1).stdout, "c: would be changed\n  + file: lib/large (modified)\n")
+        self.assertEqual(
+            self.cron("apply --dry-run s.yaml", 1).stdout, "c: would be changed\n  + file: lib/large (modified)\n"
+        )
         self.check_export()
         for name in self.cluster.objects.names():
             if "/in/" in name:
@@ -213,9 +251,17 @@ class Files(unittest.TestCase):
 
     def test_set_changes_only_what_is_given(self):
         self.write("job.sh", SCRIPT + "cat lib/text\n")
-        self.cron("set s --at=@yearly --tz=Asia/Tokyo --overlap=queue --notify=mailto:a@b.c -eA=a --mem=64M --send=lib ./job.sh x")
-        for options, output in (("-eB=b --mem=128M", "x a"), ("./job.sh y", "y a"), ("--array=1", "y a"), ("-j1 -eA=c", "y c"),
-                                ("./job.sh {}", "1 c"), ("--array=2 --mem=256M", "2 c")):
+        self.cron(
+            "set s --at=@yearly --tz=Asia/Tokyo --overlap=queue --notify=mailto:a@b.c -eA=a --mem=64M --send=lib ./job.sh x"
+        )
+        for options, output in (
+            ("-eB=b --mem=128M", "x a"),
+            ("./job.sh y", "y a"),
+            ("--array=1", "y a"),
+            ("-j1 -eA=c", "y c"),
+            ("./job.sh {}", "1 c"),
+            ("--array=2 --mem=256M", "2 c"),
+        ):
             self.cron("set s " + options)
             self.assertEqual(self.output("s"), "one %s\nlibrary\n" % output)
             self.assertIn("s: unchanged", self.cron("set s " + options).stderr)
@@ -226,8 +272,10 @@ class Files(unittest.TestCase):
         self.assertNotIn("C", self.records()["s"]["job"]["stages"][0]["task"]["env"])
         self.assertEqual(self.output("s -eA=d"), "b\nd\n")
         self.cron("export out/")
-        self.assertRegex((self.top / "out/schedules.yaml").read_text(),
-                         "(?s)Asia/Tokyo.*overlap: queue.*mailto:a@b.c.*max-running: 1.*32M.*256M.*lib")
+        self.assertRegex(
+            (self.top / "out/schedules.yaml").read_text(),
+            "(?s)Asia/Tokyo.*overlap: queue.*mailto:a@b.c.*max-running: 1.*32M.*256M.*lib",
+        )
         for text in "D=file\n", "":
             self.write("variables", text)
             self.cron("set s --env-file=variables")
@@ -237,7 +285,10 @@ class Files(unittest.TestCase):
         self.assertEqual(self.records()["s"]["task"]["stdout"], "log")
         self.cron("set s --replace --at=@yearly --tz=UTC ./job.sh")
         self.cron("set s --shell=pwd")
-        self.assertEqual(self.cron("export").stdout, "queue: default\nschedules:\n  s:\n    at: '@yearly'\n    tz: UTC\n    shell: pwd\n")
+        self.assertEqual(
+            self.cron("export").stdout,
+            "queue: default\nschedules:\n  s:\n    at: '@yearly'\n    tz: UTC\n    shell: pwd\n",
+        )
 
     def test_run_with_options(self):
         self.cron("set s --at='30 0 22 7 *' --tz=Europe/Berlin -eA=a --shell='echo $ZKQ_INSTANT $A \"$@\"'")

@@ -60,7 +60,11 @@ class Runs(unittest.TestCase):
         """Runs every "zkq cron run" that the text proposes, and returns the ids."""
         commands = re.findall(r"zkq cron run (.*)", text)
         self.assertTrue(commands, text)
-        return [run for command in commands for run in self.zkq("cron", "run", *options, *shlex.split(command)).stdout.split()]
+        return [
+            run
+            for command in commands
+            for run in self.zkq("cron", "run", *options, *shlex.split(command)).stdout.split()
+        ]
 
     @stories.sanitized
     @stories.short
@@ -85,12 +89,12 @@ class Runs(unittest.TestCase):
         self.assertEqual((len(log), max(len(line) - 1 for line in log)), (31, 3))
         self.assertEqual((log[3][0] > "2025-12", len(log[3])), (True, 2), log)
 
-        problem, = self.problems()
+        (problem,) = self.problems()
         self.assertRegex(problem["detail"], "no input.*2025-11-09 .*, 2025-11-05 ")
         self.assertRegex(self.zkq("status", "--failed", "--schedule=load").stdout, "FAILED +2025-11-0[456] ")
         os.remove(self.client.path("bad-2025-11-05"))
         self.assertEqual(len(self.zkq(*problem["command"][1:], "--wait", code=3).stdout.split()), 2)
-        problem, = self.problems()
+        (problem,) = self.problems()
         self.zkq("dismiss", problem["id"])
         self.assertEqual(self.problems(), [])
         self.cluster.audit()
@@ -103,13 +107,15 @@ class Runs(unittest.TestCase):
             self.client.write(name, "")
         self.zkq("cron", "run", "--wait", "--date=2025-11-01..2025-11-05", "-j2", "load", code=3)
         self.set_load(*daily(3), "--array=1")
-        self.assertRegex(self.zkq("cron", "run", "--dry-run", "--date=2025-11-01..2025-11-06", "load").stdout,
-                         r"^Sun 2025-11-02 .*\nTue 2025-11-04 .*\nThu 2025-11-06 .*\n$")
+        self.assertRegex(
+            self.zkq("cron", "run", "--dry-run", "--date=2025-11-01..2025-11-06", "load").stdout,
+            r"^Sun 2025-11-02 .*\nTue 2025-11-04 .*\nThu 2025-11-06 .*\n$",
+        )
         shown = self.zkq("cron", "show", "load").stdout
         self.assertRegex(shown, r"2025-11-04 \S+ +\S+ +FAILED\n.*2025-11-03 \S+ +\S+ +DONE\n")
         for name in "bad-2025-11-02", "bad-2025-11-04":
             os.remove(self.client.path(name))
-        command, = (line.partition(": ")[2] for line in shown.splitlines() if line.startswith("Missing   2 times"))
+        (command,) = (line.partition(": ")[2] for line in shown.splitlines() if line.startswith("Missing   2 times"))
         self.zkq(*shlex.split(command)[1:], "--wait")
         self.assertEqual([line[0] for line in self.logged()[5:]], ["2025-11-02", "2025-11-04"])
         self.assertEqual(self.problems(), [])
@@ -170,7 +176,9 @@ class Runs(unittest.TestCase):
             code = self.zkq(*run, "--wait", *rng.choice([[], ["--again"]]), code=None).returncode
             codes.add(code)
             logged = {day for day, in self.logged()}
-            self.assertLessEqual({row["at"][:10] for row in self.schedule("load")["last"] if row["state"] == "done"}, logged)
+            self.assertLessEqual(
+                {row["at"][:10] for row in self.schedule("load")["last"] if row["state"] == "done"}, logged
+            )
             self.assertEqual(code == 0, logged.issuperset(days))
         self.assertEqual(codes, {0, 1})
 
@@ -180,14 +188,19 @@ class Runs(unittest.TestCase):
         self.zkq("cron", "set", "mart", *times, "--follows=load@yesterday", "true")
         self.zkq("cron", "run", "-w", f"--date={days_ago(371)}..{days_ago(370)}", "load")
         said = self.zkq("cron", "run", f"--date={days_ago(370)}..{days_ago(369)}", "mart", code=65).stderr
-        self.assertRegex(said, "from {0} 02:00 to {0} 02:00 .* over 370 days old.*--ignore-follows".format(days_ago(370)))
+        self.assertRegex(
+            said, "from {0} 02:00 to {0} 02:00 .* over 370 days old.*--ignore-follows".format(days_ago(370))
+        )
         self.zkq("cron", "run", "-w", "--ignore-follows", "--date=" + days_ago(370), "mart")
         self.zkq("cron", "run", "-w", "--date=" + days_ago(369), "mart")
 
     def test_schedules_must_fit_together(self):
         """Each refusal applies whichever schedule is set last, and to the final state of a file."""
+
         def cron_set(name, at, tz, *options, code=0):
-            return self.zkq("cron", "set", "-q", name, "--at=" + at, "--tz=" + tz, *options, "--replace", "true", code=code).stderr
+            return self.zkq(
+                "cron", "set", "-q", name, "--at=" + at, "--tz=" + tz, *options, "--replace", "true", code=code
+            ).stderr
 
         def apply(load, mart, *options, code=0):
             schedules = {"first": {"at": "@yearly"}, "load": load, **({"mart": mart} if mart else {})}
@@ -195,9 +208,15 @@ class Runs(unittest.TestCase):
             return self.zkq("cron", "apply", "-q", *options, "s.yaml", code=code).stderr
 
         zone, today = zone_at_noon()
-        pair = "mart follows load: its run for ... %s 06:00 will need that of load for ... %s 22:00" % (days_ago(-1), today)
-        for at, tz, refusal in (("0 1,2 * * *", zone, "more than once a day.*pipeline"), ("02:00", "Asia/Kathmandu", "time zone"),
-                                ("22:00", zone, "later hours.*load@yesterday.*load@today")):
+        pair = "mart follows load: its run for ... %s 06:00 will need that of load for ... %s 22:00" % (
+            days_ago(-1),
+            today,
+        )
+        for at, tz, refusal in (
+            ("0 1,2 * * *", zone, "more than once a day.*pipeline"),
+            ("02:00", "Asia/Kathmandu", "time zone"),
+            ("22:00", zone, "later hours.*load@yesterday.*load@today"),
+        ):
             cron_set("mart", "06:00", zone)
             cron_set("load", at, tz)
             self.assertRegex(cron_set("mart", "06:00", zone, "--follows=load", code=65), refusal)
@@ -233,7 +252,17 @@ class Runs(unittest.TestCase):
         def run(*words, code=0):
             self.zkq("cron", "run", "-w", "load", *words, code=code)
 
-        self.zkq("cron", "set", "load", *daily(2), "--", "sh", "-c", 'cd "$0"; [ -e ok-$A$1 ] && echo -$A$1 >>log', self.client.directory)
+        self.zkq(
+            "cron",
+            "set",
+            "load",
+            *daily(2),
+            "--",
+            "sh",
+            "-c",
+            'cd "$0"; [ -e ok-$A$1 ] && echo -$A$1 >>log',
+            self.client.directory,
+        )
         self.client.write("ok-us", "")
         for words in ["-e", "A=eu"], ["--", "x"], []:
             run(*words, code=1)
@@ -253,7 +282,9 @@ class Runs(unittest.TestCase):
         failed = self.zkq("cron", "run", "-w", "--date=2025-11-01", "load", code=1).stdout.strip()
         self.zkq("retry", "-e", "FIX=yes", failed)
         self.assertIn("no command is proposed", self.zkq("cron", "set", "load", "--shell", '[ "$FIX" ]').stderr)
-        self.assertIn("its own variables", self.zkq("cron", "run", "--date=2025-11-01", "--replace", "load", code=65).stderr)
+        self.assertIn(
+            "its own variables", self.zkq("cron", "run", "--date=2025-11-01", "--replace", "load", code=65).stderr
+        )
 
     def test_name_never_stands_for_the_failure_before_an_expired_success(self):
         self.set_load(*daily(2))
@@ -298,8 +329,10 @@ class Runs(unittest.TestCase):
 
     def test_single_time(self):
         self.zkq("cron", "set", "mart", "--at=02:30", "--tz=UTC", "--follows=missing", "true")
-        self.assertIn("previous: 2025-11-01 02:30, next: 2025-11-02 02:30",
-                      self.zkq("cron", "run", "--date=2025-11-01 03:00", "mart", code=65).stderr)
+        self.assertIn(
+            "previous: 2025-11-01 02:30, next: 2025-11-02 02:30",
+            self.zkq("cron", "run", "--date=2025-11-01 03:00", "mart", code=65).stderr,
+        )
         self.assertNotIn("SCHEDULED", self.zkq("status").stdout)
         self.zkq("cron", "run", "--date=2025-11-01 02:30", "mart")
         self.assertRegex(self.zkq("status").stdout, r"SCHEDULED .*\n.*BLOCKED +2025-1[01]-")
@@ -307,21 +340,28 @@ class Runs(unittest.TestCase):
 
     def test_change_never_repeats_a_day(self):
         """Each date has succeeded, except for the one that fails. No backfill may run any of them again unasked."""
+
         def apply(name, times, zone):
-            self.client.write("s.yaml", json.dumps({"schedules": {name: {"at": times, "tz": zone, "shell": "[ $ZKQ_DATE != 2025-11-02 ]"}}}))
+            self.client.write(
+                "s.yaml",
+                json.dumps({"schedules": {name: {"at": times, "tz": zone, "shell": "[ $ZKQ_DATE != 2025-11-02 ]"}}}),
+            )
             self.zkq("cron", "apply", "s.yaml")
 
         def planned(name, *options):
-            lines = self.zkq("cron", "run", "--dry-run", "--date=2025-11-01..2025-11-03", *options, name).stdout.splitlines()
+            lines = self.zkq(
+                "cron", "run", "--dry-run", "--date=2025-11-01..2025-11-03", *options, name
+            ).stdout.splitlines()
             return [line.split()[1] for line in lines]
 
         days = ["2025-11-01", "2025-11-02", "2025-11-03"]
         for name, before, after, expected in (
-                ("same-instant", ("0 23 * 10,11 *", "UTC"), ("0 0 * 10,11 *", "Europe/Berlin"), []),
-                ("west", ("30 2 * 11 *", "Asia/Tokyo"), ("30 2 * 11 *", "America/New_York"), []),
-                ("same-rule", ("30 2 * 11 *", "Europe/Berlin"), ("30 2 * 11 *", "Europe/Paris"), days[1:2]),
-                ("later", ("30 2 * 11 *", "UTC"), ("0 20 * 11 *", "UTC"), days[1:2]),
-                ("twice", ("0 2,14 * 11 *", "UTC"), ("30 2,14 * 11 *", "UTC"), days[1:2] * 2)):
+            ("same-instant", ("0 23 * 10,11 *", "UTC"), ("0 0 * 10,11 *", "Europe/Berlin"), []),
+            ("west", ("30 2 * 11 *", "Asia/Tokyo"), ("30 2 * 11 *", "America/New_York"), []),
+            ("same-rule", ("30 2 * 11 *", "Europe/Berlin"), ("30 2 * 11 *", "Europe/Paris"), days[1:2]),
+            ("later", ("30 2 * 11 *", "UTC"), ("0 20 * 11 *", "UTC"), days[1:2]),
+            ("twice", ("0 2,14 * 11 *", "UTC"), ("30 2,14 * 11 *", "UTC"), days[1:2] * 2),
+        ):
             with self.subTest(name):
                 apply(name, *before)
                 self.zkq("cron", "run", "--wait", "--date=2025-11-01..2025-11-03", "-j6", name, code=1)
@@ -347,11 +387,15 @@ class Runs(unittest.TestCase):
     def test_time_that_occurs_twice(self):
         def times(date):
             reply = json.loads(self.zkq("cron", "run", "--json", "--dry-run", "--date=" + date, "load").stdout)
-            return [datetime.datetime.fromisoformat(run["scheduled_time"]).astimezone(datetime.timezone.utc)
-                    for run in reply.get("runs", [reply])]
+            return [
+                datetime.datetime.fromisoformat(run["scheduled_time"]).astimezone(datetime.timezone.utc)
+                for run in reply.get("runs", [reply])
+            ]
 
-        for zone, time, utc in (("Europe/Berlin", "2025-10-26T02:30", "2025-10-26T00:30Z"),
-                                ("America/New_York", "2025-11-02T01:30", "2025-11-02T05:30Z")):
+        for zone, time, utc in (
+            ("Europe/Berlin", "2025-10-26T02:30", "2025-10-26T00:30Z"),
+            ("America/New_York", "2025-11-02T01:30", "2025-11-02T05:30Z"),
+        ):
             first = datetime.datetime.fromisoformat(utc)
             second = first + datetime.timedelta(hours=1)
             self.zkq("cron", "set", "load", "--tz=" + zone, "--at=30 * * 10,11 *", "true")
@@ -393,7 +437,9 @@ class Runs(unittest.TestCase):
         self.assertEqual(zkq("status", "--schedule=mart", "-o", "id", "--no-header").stdout, "")
         os.remove(self.client.path("bad-" + night))
         zkq("retry", "--wait", failed)
-        self.cluster.wait(lambda: {run["state"] for run in self.schedule("mart")["last"]} == {"done"}, 60, "the mart is loaded")
+        self.cluster.wait(
+            lambda: {run["state"] for run in self.schedule("mart")["last"]} == {"done"}, 60, "the mart is loaded"
+        )
 
         # In a backfill, a day whose warehouse has failed holds up no other.
         bad, good = days_ago(9), days_ago(8)
@@ -410,7 +456,10 @@ class Runs(unittest.TestCase):
 
     def test_files_may_reverse_the_order(self):
         def apply(first, second, code=0):
-            self.client.write("s.yaml", "at: 02:30\nschedules:\n  a: {command: 'true'%s}\n  b: {command: 'true'%s}\n" % (first, second))
+            self.client.write(
+                "s.yaml",
+                "at: 02:30\nschedules:\n  a: {command: 'true'%s}\n  b: {command: 'true'%s}\n" % (first, second),
+            )
             return self.zkq("cron", "apply", "s.yaml", code=code).stderr
 
         self.assertNotIn("warning", apply(", follows: b", ""))
@@ -425,13 +474,25 @@ class Runs(unittest.TestCase):
         zkq = self.zkq
         self.client.write("p.yaml", "env: {OUT: day-$ZKQ_DATE}\nstages:\n  a: {shell: 'echo $OUT $ZKQ_INSTANT'}\n")
         zkq("cron", "set", "tokyo", "--at=02:30", "--tz=Asia/Tokyo", "--file=p.yaml")
-        self.assertIn("day-2025-11-03 2025-11-02T17:30:00Z", zkq("cron", "run", "-f", "--date=2025-11-03", "tokyo").stdout)
-        self.assertIn("day-2025-11-03 2025-11-02T17:30:00Z",
-                      zkq("run", "--date=2025-11-03 02:30", "--file=p.yaml", env={"TZ": "Asia/Tokyo"}).stdout)
-        self.assertIn("a schedule sets the date", zkq("cron", "set", "x", "--at=02:30", "--date=2025-11-03", "true", code=64).stderr)
+        self.assertIn(
+            "day-2025-11-03 2025-11-02T17:30:00Z", zkq("cron", "run", "-f", "--date=2025-11-03", "tokyo").stdout
+        )
+        self.assertIn(
+            "day-2025-11-03 2025-11-02T17:30:00Z",
+            zkq("run", "--date=2025-11-03 02:30", "--file=p.yaml", env={"TZ": "Asia/Tokyo"}).stdout,
+        )
+        self.assertIn(
+            "a schedule sets the date",
+            zkq("cron", "set", "x", "--at=02:30", "--date=2025-11-03", "true", code=64).stderr,
+        )
         self.cluster.client.set(stories.QUEUE, b'{"v":1,"waiting_max":20}')
-        for date, problem in (("2099-01-01", "future"), ("2025-11-01..2099-01-01", "future"), ("2023-01-01..2025-01-01", "more than 400"),
-                              ("2025-11-02..2025-11-01", "earlier date first"), ("2025-11-01..2025-11-30", "has room for 20")):
+        for date, problem in (
+            ("2099-01-01", "future"),
+            ("2025-11-01..2099-01-01", "future"),
+            ("2023-01-01..2025-01-01", "more than 400"),
+            ("2025-11-02..2025-11-01", "earlier date first"),
+            ("2025-11-01..2025-11-30", "has room for 20"),
+        ):
             self.assertIn(problem, zkq("cron", "run", "--date=" + date, "tokyo", code=65).stderr)
 
     def test_weekly_total_waits_for_every_day(self):
@@ -488,18 +549,28 @@ class Runs(unittest.TestCase):
 
     def test_moved_time_names_the_lost_day_and_the_followers(self):
         def apply(at, *options, code=0):
-            self.client.write("s.yaml", json.dumps({"tz": zone, "shell": "echo $ZKQ_DATE", "schedules": {
-                "load": {"at": at}, "mart": {"at": "19:00", "follows": "load"}}}))
+            self.client.write(
+                "s.yaml",
+                json.dumps(
+                    {
+                        "tz": zone,
+                        "shell": "echo $ZKQ_DATE",
+                        "schedules": {"load": {"at": at}, "mart": {"at": "19:00", "follows": "load"}},
+                    }
+                ),
+            )
             return self.zkq("cron", "apply", *options, "s.yaml", code=code).stderr
 
         zone, today = zone_at_noon()
         apply("18:00")
         self.assertIn("would leave %s without a run" % today, apply("06:00", "--dry-run", code=1))
         said = apply("06:00")
-        self.assertRegex(said, "mart follows load: its run for ... {0} 19:00 will need that of load for ... {0} 06:00".format(today))
+        self.assertRegex(
+            said, "mart follows load: its run for ... {0} 19:00 will need that of load for ... {0} 06:00".format(today)
+        )
         self.assertNotIn("without a run", self.zkq("cron", "set", "load", "--at=18:30").stderr)
         self.assertIn(today + " without a run", self.zkq("cron", "set", "load", "--at=06:00").stderr)
-        run, = self.paste(said, "--wait")
+        (run,) = self.paste(said, "--wait")
         self.assertEqual(self.zkq("logs", "--no-header", run).stdout, today + "\n")
         apply("18:00")
         self.assertNotIn("without a run", apply("06:00"))
@@ -507,7 +578,9 @@ class Runs(unittest.TestCase):
     def test_advice_replaces_exactly_the_runs_with_the_old_definition(self):
         def define(version, hours_ago):
             script = 'cd "$0"; while [ -e hold ]; do sleep 0.05; done; echo ${A:-$ZKQ_DATE} %s "$@" >>log' % version
-            return self.zkq("cron", "set", "load", *daily(hours_ago), "--", "sh", "-c", script, self.client.directory).stderr
+            return self.zkq(
+                "cron", "set", "load", *daily(hours_ago), "--", "sh", "-c", script, self.client.directory
+            ).stderr
 
         define("old", 2)
         self.zkq("cron", "run", "-w", "--date=2025-11-03", "load")
@@ -521,13 +594,17 @@ class Runs(unittest.TestCase):
         self.zkq(*re.search("zkq (cancel .*?);", said)[1].split())
         new = self.paste(said)
         self.assertEqual({self.cluster.result(run)["state"] for run in old}, {"cancelled"})
-        self.cluster.wait(lambda: "running" in [run["state"] for run in self.schedule("load")["last"]], 60, "a new run starts")
+        self.cluster.wait(
+            lambda: "running" in [run["state"] for run in self.schedule("load")["last"]], 60, "a new run starts"
+        )
         new += self.paste(self.zkq("cron", "cancel", "load").stderr)
         os.remove(self.client.path("hold"))
         for run in new:
             self.cluster.result(run)
-        self.assertCountEqual(self.logged(), [["2025-11-03", "old"], *(["2025-11-0%d" % day, "new"] for day in (1, 2, 4, 5, 7)),
-                                              ["it's", "new", "x"]])
+        self.assertCountEqual(
+            self.logged(),
+            [["2025-11-03", "old"], *(["2025-11-0%d" % day, "new"] for day in (1, 2, 4, 5, 7)), ["it's", "new", "x"]],
+        )
 
     def test_advice_keeps_the_options_of_every_try(self):
         def define(command):
@@ -566,11 +643,23 @@ class Runs(unittest.TestCase):
 
     def test_name_means_the_latest_time(self):
         zkq = self.zkq
-        zkq("cron", "set", "sales", "--at=00:30", "--tz=Pacific/Auckland", "--return=report", "--shell=echo $ZKQ_DATE >report")
+        zkq(
+            "cron",
+            "set",
+            "sales",
+            "--at=00:30",
+            "--tz=Pacific/Auckland",
+            "--return=report",
+            "--shell=echo $ZKQ_DATE >report",
+        )
         zkq("cron", "pause", "sales")
         for day in "2025-11-20", "2025-11-01":
             zkq("cron", "run", "-w", "--date=" + day, "sales")
-        for word, day in ("sales", "2025-11-20"), ("sales@2025-11-01", "2025-11-01"), ("sales@2025-11-20T00:30", "2025-11-20"):
+        for word, day in (
+            ("sales", "2025-11-20"),
+            ("sales@2025-11-01", "2025-11-01"),
+            ("sales@2025-11-20T00:30", "2025-11-20"),
+        ):
             self.assertIn("the run for %s 00:30" % day, zkq("get", "--force", word).stderr)
             self.assertEqual(self.client.read("report"), day + "\n")
             for command in "show", "status":
@@ -584,12 +673,22 @@ class Runs(unittest.TestCase):
 
     def test_default_date_of_a_pipeline(self):
         """The later commands run where it is another day."""
+
         def write(last):
-            self.client.write("p.yaml", json.dumps({"stages": {
-                "a": {"shell": "true"}, "b": {"after": "a", "shell": "echo $ZKQ_DATE >>%s; %s" % (self.client.path("log"), last)}}}))
+            self.client.write(
+                "p.yaml",
+                json.dumps(
+                    {
+                        "stages": {
+                            "a": {"shell": "true"},
+                            "b": {"after": "a", "shell": "echo $ZKQ_DATE >>%s; %s" % (self.client.path("log"), last)},
+                        }
+                    }
+                ),
+            )
 
         zone, today = zone_at_noon()
-        hours = int(zone[len("Etc/GMT"):])
+        hours = int(zone[len("Etc/GMT") :])
         elsewhere = {"TZ": "FAR%+d" % (hours - 16 if hours > 0 else hours + 16)}
         write("false")
         job = self.zkq("submit", "-w", "--idempotency-key=k", "p.yaml", env={"TZ": zone}, code=1).stdout.strip()

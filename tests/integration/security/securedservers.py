@@ -44,8 +44,11 @@ def use_private_names(folder):
     The hosts are zk1.zkq.test to zk3.zkq.test, whose reverse lookups give other names. The user zkq-worker is in the
     group zkq-keytab, as after an installation."""
     conditions.use_private_mounts()
-    added = {"hosts": "".join("127.0.0.{0} reverse{0}\n127.0.0.{0} zk{0}.zkq.test\n".format(number) for number in (1, 2, 3)),
-             "passwd": "zkq-worker:x:54100:54100::/:/bin/false\n", "group": "zkq-keytab:x:54101:zkq-worker\n"}
+    added = {
+        "hosts": "".join("127.0.0.{0} reverse{0}\n127.0.0.{0} zk{0}.zkq.test\n".format(number) for number in (1, 2, 3)),
+        "passwd": "zkq-worker:x:54100:54100::/:/bin/false\n",
+        "group": "zkq-keytab:x:54101:zkq-worker\n",
+    }
     for name, lines in added.items():
         write("%s/%s" % (folder, name), lines + read("/etc/" + name))
         run("mount", "--bind", "%s/%s" % (folder, name), "/etc/" + name)
@@ -53,6 +56,7 @@ def use_private_names(folder):
 
 class Authority:
     """A certificate authority. Its certificate is the file self.certificate."""
+
     NEW_KEY = "openssl req -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1".split()
 
     def __init__(self, folder, name):
@@ -61,8 +65,23 @@ class Authority:
 
     def issue(self, name, stem):
         """Writes a certificate for the host name to STEM.pem, and its private key to STEM.key."""
-        run(*self.NEW_KEY, "-subj", "/CN=" + name, "-CA", self.certificate, "-CAkey", self.key, "-out", stem + ".pem",
-            "-keyout", stem + ".key", "-addext", "subjectAltName=DNS:" + name, "-addext", "basicConstraints=CA:FALSE")
+        run(
+            *self.NEW_KEY,
+            "-subj",
+            "/CN=" + name,
+            "-CA",
+            self.certificate,
+            "-CAkey",
+            self.key,
+            "-out",
+            stem + ".pem",
+            "-keyout",
+            stem + ".key",
+            "-addext",
+            "subjectAltName=DNS:" + name,
+            "-addext",
+            "basicConstraints=CA:FALSE",
+        )
 
 
 def require_tls(ensemble, authority):
@@ -74,10 +93,13 @@ def require_tls(ensemble, authority):
     for server in ensemble.servers:
         set_certificate(server, authority, host_name(server))
         server.tls = context
-        server.jars = [*server.jars, zkserver.JAVA + "/netty-codec.jar"]    # missing from Debian's class path
-        server.settings += ["serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
-                            "ssl.keyStore.location=%s/keystore.pem" % server.folder, "ssl.clientAuth=need",
-                            "ssl.trustStore.location=" + authority.certificate]
+        server.jars = [*server.jars, zkserver.JAVA + "/netty-codec.jar"]  # missing from Debian's class path
+        server.settings += [
+            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+            "ssl.keyStore.location=%s/keystore.pem" % server.folder,
+            "ssl.clientAuth=need",
+            "ssl.trustStore.location=" + authority.certificate,
+        ]
 
 
 def set_certificate(server, authority, name):
@@ -94,7 +116,9 @@ class Kdc:
             require(program, package)
         self.folder, self.process = folder, None
         address = "127.0.0.1:%d" % zkserver.free_port("127.0.0.1")
-        write(folder + "/krb5.conf", f"""[libdefaults]
+        write(
+            folder + "/krb5.conf",
+            f"""[libdefaults]
 default_realm = {REALM}
 dns_lookup_kdc = false
 dns_canonicalize_hostname = false
@@ -103,8 +127,11 @@ rdns = false
 {REALM} = {{
 kdc = {address}
 }}
-""")
-        write(folder + "/kdc.conf", f"""[realms]
+""",
+        )
+        write(
+            folder + "/kdc.conf",
+            f"""[realms]
 {REALM} = {{
 kdc_listen = {address}
 kdc_tcp_listen = {address}
@@ -113,9 +140,13 @@ key_stash_file = {folder}/stash
 }}
 [logging]
 kdc = FILE:{folder}/kdc.log
-""")
-        self.environment = {"KRB5_CONFIG": folder + "/krb5.conf", "KRB5_KDC_PROFILE": folder + "/kdc.conf",
-                            "KRB5CCNAME": "FILE:%s/tickets" % folder}
+""",
+        )
+        self.environment = {
+            "KRB5_CONFIG": folder + "/krb5.conf",
+            "KRB5_KDC_PROFILE": folder + "/kdc.conf",
+            "KRB5CCNAME": "FILE:%s/tickets" % folder,
+        }
         self.run("kdb5_util", "create", "-s", "-P", "master")
 
     def run(self, *command):
@@ -123,7 +154,9 @@ kdc = FILE:{folder}/kdc.log
 
     def start(self):
         write(self.folder + "/kdc.log", "")
-        self.process = subprocess.Popen(["krb5kdc", "-n"], env={**os.environ, **self.environment}, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(
+            ["krb5kdc", "-n"], env={**os.environ, **self.environment}, stderr=subprocess.DEVNULL
+        )
         wait_until(lambda: "commencing operation" in self.log(), 10, "the KDC has started")
 
     def stop(self):
@@ -142,12 +175,19 @@ kdc = FILE:{folder}/kdc.log
 def require_kerberos(ensemble, kdc):
     """Configures the servers, before they start, to accept only Kerberos. Each has a principal of its own."""
     # The servers run in their own directories.
-    ensemble.properties += ["-Djava.security.auth.login.config=jaas.conf",
-                            "-Djava.security.krb5.conf=" + kdc.environment["KRB5_CONFIG"]]
+    ensemble.properties += [
+        "-Djava.security.auth.login.config=jaas.conf",
+        "-Djava.security.krb5.conf=" + kdc.environment["KRB5_CONFIG"],
+    ]
     for server in ensemble.servers:
         principal, keytab = "zookeeper/" + host_name(server), server.folder + "/keytab"
         kdc.add(principal, keytab)
-        write(server.folder + "/jaas.conf", "Server { com.sun.security.auth.module.Krb5LoginModule required "
-              'useKeyTab=true storeKey=true keyTab="%s" principal="%s@%s"; };\n' % (keytab, principal, REALM))
-        server.settings += ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
-                            "sessionRequireClientSASLAuth=true"]
+        write(
+            server.folder + "/jaas.conf",
+            "Server { com.sun.security.auth.module.Krb5LoginModule required "
+            'useKeyTab=true storeKey=true keyTab="%s" principal="%s@%s"; };\n' % (keytab, principal, REALM),
+        )
+        server.settings += [
+            "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+            "sessionRequireClientSASLAuth=true",
+        ]

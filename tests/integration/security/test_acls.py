@@ -18,11 +18,17 @@ class Acls(unittest.TestCase):
     def close(self, cluster, path):
         """Only who has the key may read it. The options that bring the key."""
         from kazoo.security import make_acl, make_digest_acl
+
         with open(os.open(cluster.folder + "/key", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
             file.write("digest:%s\n" % KEY)
         cluster.client.add_auth("digest", KEY)
-        cluster.client.set_acls(path, [make_acl("world", "anyone", write=True, create=True, delete=True, admin=True),
-                                       make_digest_acl(*KEY.split(":"), all=True)])
+        cluster.client.set_acls(
+            path,
+            [
+                make_acl("world", "anyone", write=True, create=True, delete=True, admin=True),
+                make_digest_acl(*KEY.split(":"), all=True),
+            ],
+        )
         return "--auth-file=%s/key" % cluster.folder
 
     def errors(self, cluster, *options):
@@ -30,7 +36,11 @@ class Acls(unittest.TestCase):
         return ["%s: %s" % (item["object"], item["value"]) for item in items if item["level"] == "error"]
 
     def explained(self, cluster, task, *options):
-        cluster.wait(lambda: "a record is unreadable" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")
+        cluster.wait(
+            lambda: "a record is unreadable" in cluster.zkq("explain", task, *options).stdout,
+            20,
+            "the leader says what it cannot read",
+        )
         return cluster.zkq("explain", task, *options).stdout
 
     def test_unreadable_worker_znode(self):
@@ -41,8 +51,8 @@ class Acls(unittest.TestCase):
             first.terminate()
             folder = "assign/" + cluster.children(ROOT + "/assign")[0]
             key = self.close(cluster, ROOT + "/" + folder)
-            task, = cluster.submit("true")
-            job, = cluster.submit("--array=1-2", "true")
+            (task,) = cluster.submit("true")
+            (job,) = cluster.submit("--array=1-2", "true")
             for words in ("status",), ("queue", "list"), ("explain", task), ("cancel", "--state=running", job):
                 self.assertEqual(cluster.zkq(*words).returncode, 77, words)
             self.assertIn(folder + ": permission denied", self.errors(cluster)[0])
@@ -57,8 +67,10 @@ class Acls(unittest.TestCase):
         first = cluster.dispatcher("d1")
         cluster.worker("w1", queues="default,other")
         cluster.ready(1)
-        self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
-        task, = cluster.submit("true")
+        self.assertEqual(
+            [cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0]
+        )
+        (task,) = cluster.submit("true")
         first.terminate()
         key = self.close(cluster, path)
         cluster.dispatcher("d1")
@@ -74,18 +86,20 @@ class Acls(unittest.TestCase):
             done = cluster.zkq("status")
             self.assertIn("not allowed to read its record", done.stderr)
             self.assertEqual((done.returncode, cluster.zkq("status", "-Q", "other").returncode), (1, 0))
-            self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
+            self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))  # neither the leader may, nor we
 
     def test_unreadable_pause_znode(self):
         with Cluster() as cluster:
             self.hide_part_of_paused_queue(cluster, QUEUE + "/pause", "its pause znode")
-            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its pause znode")
+            self.assertRegex(
+                cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its pause znode"
+            )
 
     def test_unreadable_task_znode(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
-            task, = cluster.submit("true")
+            (task,) = cluster.submit("true")
             key = self.close(cluster, "%s/tasks/0/%s" % (QUEUE, cluster.live()[0]))
             cluster.worker("w1")
             self.assertIn("must be able to read a znode of task " + task, self.explained(cluster, task, key))

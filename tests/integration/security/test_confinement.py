@@ -19,13 +19,17 @@ GIT_FILES = ["a/.git/config", "b/.GIT/config", "c/.git", "d/GIT~1/config", "e/.g
 PROTECTED = [".profile", ".git/hooks/pre-commit", *GIT_FILES]
 HARMLESS = ["out/.cache", "out/.gitignore", "out/a.git", "plain"]
 LINKS = {"to-git": "a/.git", "to-hidden": ".profile", "out/top": ".."}
-PLANT = "; ".join(['mkdir -p "%s"; echo new >"%s"' % (os.path.dirname(name) or ".", name) for name in PROTECTED + HARMLESS] +
-                  ["ln -s %s %s" % (target, name) for name, target in LINKS.items()])
+PLANT = "; ".join(
+    ['mkdir -p "%s"; echo new >"%s"' % (os.path.dirname(name) or ".", name) for name in PROTECTED + HARMLESS]
+    + ["ln -s %s %s" % (target, name) for name, target in LINKS.items()]
+)
 
 
 def list_files(top):
     """Returns the files and links below a directory."""
-    return sorted(str(path.relative_to(top)) for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir())
+    return sorted(
+        str(path.relative_to(top)) for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir()
+    )
 
 
 def sparse_archive(size, offset, compress=gzip.compress):
@@ -64,12 +68,18 @@ class Confinement(unittest.TestCase):
     def test_downloads(self):
         """Only the command line permits protected files, wherever the pattern comes from."""
         line = json.dumps({"argv": ["sh", "-c", PLANT], "return": ["."], "script_returns": 0})
-        single, staged = ("---\n" + json.dumps(form) for form in (
-            {"shell": PLANT, "return": "."}, {"stages": {"a": {"shell": PLANT, "return": "."}}}))
+        single, staged = (
+            "---\n" + json.dumps(form)
+            for form in ({"shell": PLANT, "return": "."}, {"stages": {"a": {"shell": PLANT, "return": "."}}})
+        )
         task = self.new_client().submit("-w", "--return=.", "--shell", PLANT)
         everything = sorted(PROTECTED + HARMLESS + list(LINKS))
-        for arguments, text, code in ((["run", "--file=-"], line, 125), (["run", "--file=-"], single, 125),
-                                      (["run", "--file=-"], staged, 125), (["get", task], "", 1)):
+        for arguments, text, code in (
+            (["run", "--file=-"], line, 125),
+            (["run", "--file=-"], single, 125),
+            (["run", "--file=-"], staged, 125),
+            (["get", task], "", 1),
+        ):
             for options in [[], ["--trust-file"]] + [["--return=."]] * (arguments[0] == "run"):
                 with self.subTest(arguments=arguments, text=text[:20], options=options):
                     client = self.new_client()
@@ -95,7 +105,10 @@ class Confinement(unittest.TestCase):
             os.symlink(target, client.path(name))
         text = "shell: mkdir out git; echo new | tee out/x git/x text hard\nreturn: [out/x, git/x, text, hard]"
         self.assertIn("--trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
-        self.assertEqual((list_files(elsewhere.directory), elsewhere.read("hard"), os.listdir(client.path(".git"))), (["hard"], "old", []))
+        self.assertEqual(
+            (list_files(elsewhere.directory), elsewhere.read("hard"), os.listdir(client.path(".git"))),
+            (["hard"], "old", []),
+        )
         client.zkq("run", "--file=-", text="shell: mkdir out; touch out/x\nreturn: out/x", code=125)
         client.zkq("run", "--array=1", "--return=out/{}.txt", "--shell", "mkdir out; touch out/{}.txt")
         self.assertEqual(list_files(elsewhere.directory), ["1.txt", "hard"])
@@ -105,7 +118,9 @@ class Confinement(unittest.TestCase):
         for name in ".git/index", ".env":
             client.write(name, "old")
         # The task stands in for the user, too, whose git changes its index meanwhile.
-        client.write("p.yaml", "{send: ., return: ., shell: 'cat .env >out; echo mine >%s'}" % client.path(".git/index"))
+        client.write(
+            "p.yaml", "{send: ., return: ., shell: 'cat .env >out; echo mine >%s'}" % client.path(".git/index")
+        )
         client.zkq("run", "--file=p.yaml")
         self.assertEqual((client.read("out"), client.read(".git/index")), ("old", "mine\n"))
         client.zkq("run", "--send=.", "--return=.", "--shell", "echo new >.git/index")
@@ -119,7 +134,9 @@ class Confinement(unittest.TestCase):
             task = client.submit("-w", *options, "--return=.", "--shell", "mkdir .git; echo new >.git/index")
             message = client.zkq("get", "--directory=my dir" + "/{}" * len(options), task, code=1).stderr
             client.zkq(*shlex.split(message.partition("with: zkq ")[2].splitlines()[0]))
-            self.assertEqual((list_files(client.directory), client.read(place + "/.git/index")), ([place + "/.git/index"], "new\n"))
+            self.assertEqual(
+                (list_files(client.directory), client.read(place + "/.git/index")), ([place + "/.git/index"], "new\n")
+            )
 
     def test_forged_download(self):
         client = self.new_client()
@@ -130,7 +147,9 @@ class Confinement(unittest.TestCase):
         self.assertEqual(list_files(client.directory), [])
 
     def test_export_leaves_out_git(self):
-        queue = self.set_schedule("git", {"files_base64": archive(*((name, tarfile.REGTYPE, b"x") for name in PROTECTED + HARMLESS))})
+        queue = self.set_schedule(
+            "git", {"files_base64": archive(*((name, tarfile.REGTYPE, b"x") for name in PROTECTED + HARMLESS))}
+        )
         client, elsewhere = self.new_client(), self.new_client()
         self.assertIn("--trust-file", client.zkq("cron", "export", queue, "s.yaml", code=1).stderr)
         self.assertEqual(list_files(client.path("schedules.d/s")), [".profile"] + HARMLESS)
@@ -154,12 +173,17 @@ class Confinement(unittest.TestCase):
         client = self.new_client()
         client.write("../outside.sh", "#!/bin/sh\n#ZKQ --name s3cret\n")
         client.write("../p.yaml", "shell: echo s3cret")
-        queue = self.set_schedule("reader", {"argv": ["./../../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))})
+        queue = self.set_schedule(
+            "reader",
+            {"argv": ["./../../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))},
+        )
         done = client.zkq("cron", "export", queue, "s.yaml", code=65)
         self.assertNotIn("s3cret", client.read("s.yaml") + done.stderr)
         client.write("s.yaml", "schedules: {s: {at: '@yearly', file: ../p.yaml}}")
         self.assertIn("--trust-file", client.zkq("cron", "apply", "--dry-run", queue, "s.yaml", code=65).stderr)
-        self.assertIn("s3cret", client.zkq("cron", "apply", "--dry-run", "--trust-file", queue, "s.yaml", code=1).stdout)
+        self.assertIn(
+            "s3cret", client.zkq("cron", "apply", "--dry-run", "--trust-file", queue, "s.yaml", code=1).stdout
+        )
 
     def test_retry_reads_nothing_outside(self):
         client = self.new_client()
@@ -186,8 +210,13 @@ class Confinement(unittest.TestCase):
         command = "submit", "-w", "--send=.", "--shell=cat data; false"
         other.zkq(*command, code=1)
         own.zkq(*command, code=1)
-        own.zkq("retry", "--reread", own.zkq("status", "--no-header", "-oid", "last").stdout.strip(),
-                env={"ZKQ_LAST": other.path("last")}, code=66)
+        own.zkq(
+            "retry",
+            "--reread",
+            own.zkq("status", "--no-header", "-oid", "last").stdout.strip(),
+            env={"ZKQ_LAST": other.path("last")},
+            code=66,
+        )
         for options, seen in ([], "own"), (["--stdin=-"], "own"), (["--reread", "--trust-file"], "other"):
             self.assertIn("--send=.", other.zkq("retry", "--reread", "last", code=66).stderr)
             self.assertEqual(other.zkq("retry", "-f", *options, "last", code=1).stdout, seen)
@@ -200,7 +229,9 @@ class Confinement(unittest.TestCase):
         own.zkq("run", "--send=data", "false", code=1)
         lineage = json.loads(own.zkq("show", "--json", "last").stdout)["items"][0]["task"]["lineage"]
         lineage["origin"]["local"]["stdin"] = ["secret"]
-        forged = own.zkq("submit", "--stream=-", text=json.dumps({"argv": ["false"], "lineage": lineage})).stdout.strip()
+        forged = own.zkq(
+            "submit", "--stream=-", text=json.dumps({"argv": ["false"], "lineage": lineage})
+        ).stdout.strip()
         own.zkq("wait", forged, code=1)
         self.assertIn("--stdin=secret", own.zkq("retry", "--reread", forged, code=66).stderr)
 
@@ -216,7 +247,15 @@ class Confinement(unittest.TestCase):
 
     def test_partial_change_keeps_the_owner_of_a_schedule(self):
         own, other = self.new_projects()
-        whole = "cron", "set", "owned", "--at=@yearly", "--send=data", "--return=data", "--shell=test $OK; printf + >>data"
+        whole = (
+            "cron",
+            "set",
+            "owned",
+            "--at=@yearly",
+            "--send=data",
+            "--return=data",
+            "--shell=test $OK; printf + >>data",
+        )
         own.zkq(*whole)
         other.zkq("cron", "set", "owned", "--mem=50M")
         for option in "--shell=true", "--exclude=x":
@@ -234,7 +273,9 @@ class Confinement(unittest.TestCase):
     def test_retry_by_another_client_keeps_the_owner(self):
         for options in ["--return=data"], ["--each=-", "--return={}"], ["--each=-", "--colsep=,", "--return={1}"]:
             own, other = self.new_projects()
-            failed = own.zkq("submit", "-w", *options, "--shell=test $OK; printf task >data; : {}", text="data", code=1).stdout.strip()
+            failed = own.zkq(
+                "submit", "-w", *options, "--shell=test $OK; printf task >data; : {}", text="data", code=1
+            ).stdout.strip()
             for _ in range(2):
                 failed = other.zkq("retry", "-w", failed, env={"ZKQ_LAST": "/dev/null"}, code=1).stdout.strip()
             own.zkq("retry", "-f", "-eOK=1", failed)
@@ -340,8 +381,13 @@ class Confinement(unittest.TestCase):
 
     def test_bombs_in_schedules(self):
         deep = archive(*(("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)))
-        for number, (files, code) in enumerate(((base64.b64encode(sparse_archive(100 << 30, 0)).decode(), 74), (deep, 74),
-                                                (base64.b64encode(sparse_archive(1, 100 << 30)).decode(), 0))):
+        for number, (files, code) in enumerate(
+            (
+                (base64.b64encode(sparse_archive(100 << 30, 0)).decode(), 74),
+                (deep, 74),
+                (base64.b64encode(sparse_archive(1, 100 << 30)).decode(), 0),
+            )
+        ):
             queue, client = self.set_schedule("bomb%d" % number, {"files_base64": files}), self.new_client()
             client.write("s.yaml", "schedules: {s: {at: '@yearly', command: 'true'}}")
             done = client.zkq("cron", "apply", "--dry-run", queue, "s.yaml", code=1, env={"TMPDIR": "/nonexistent"})
@@ -351,8 +397,12 @@ class Confinement(unittest.TestCase):
 
     def test_free_space(self):
         conditions.require_mounts()
-        for number, (option, entries) in enumerate((("size=1m", [("small", b"x"), ("large", bytes(2 << 20))]),
-                                                    ("nr_inodes=50", [(str(i), b"") for i in range(100)]))):
+        for number, (option, entries) in enumerate(
+            (
+                ("size=1m", [("small", b"x"), ("large", bytes(2 << 20))]),
+                ("nr_inodes=50", [(str(i), b"") for i in range(100)]),
+            )
+        ):
             files = archive(*((name, tarfile.REGTYPE, data) for name, data in entries))
             queue, client = self.set_schedule("full%d" % number, {"files_base64": files}), self.new_client()
             subprocess.run(["mount", "-t", "tmpfs", "-o", option, "tmpfs", client.directory], check=True)

@@ -43,10 +43,10 @@ class Forgery(unittest.TestCase):
 
     def forge_result(self, text):
         """Ends a new, held task with this result, as a worker can. text is a function of the task's id."""
-        task_id, = self.cluster.submit("--hold", "true")
+        (task_id,) = self.cluster.submit("--hold", "true")
         _, segment, token = task_id.split(".")
         folder = "%s/tasks/%s/" % (QUEUE, segment)
-        name, = [name for name in self.cluster.children(folder) if token + "-" in name]
+        (name,) = [name for name in self.cluster.children(folder) if token + "-" in name]
         ending = self.thief.transaction()
         ending.delete(folder + name)
         ending.create(self.cluster.result_path(task_id), text(task_id).encode())
@@ -67,7 +67,9 @@ class Forgery(unittest.TestCase):
     @stories.short
     def test_forged_result_is_not_retried(self):
         def result(argv):
-            return lambda task_id: json.dumps({"id": task_id, "name": "forged", "state": "failed", "task": {"argv": argv}})
+            return lambda task_id: json.dumps(
+                {"id": task_id, "name": "forged", "state": "failed", "task": {"argv": argv}}
+            )
 
         self.assertRaises(NoAuthError, self.thief.get, QUEUE + "/signing-key")
         self.assertRaises(NoAuthError, self.thief.delete, QUEUE + "/signing-key")
@@ -78,7 +80,7 @@ class Forgery(unittest.TestCase):
         self.assertEqual(self.cluster.result(self.retry("--unsigned", checked))["state"], "done")
 
     def test_old_text_under_new_token(self):
-        old, = self.cluster.submit("false")
+        (old,) = self.cluster.submit("false")
         text = self.read(old)
         self.assert_refused(self.forge_result(lambda task_id: text.replace(old, task_id)))
         self.retry(old)
@@ -87,12 +89,12 @@ class Forgery(unittest.TestCase):
         """Tasks that are changed, or created by the leader or from a template, can be retried, and so can their
         retries."""
         cluster = self.cluster
-        updated, = cluster.submit("--hold", "false")
+        (updated,) = cluster.submit("--hold", "false")
         for command in ("update", "--time-limit=1h", "--priority=7", updated), ("release", updated):
             self.assertEqual(cluster.zkq(*command).returncode, 0)
         cluster.client.create(QUEUE + "/inbox/by-hand", b'{ "argv": ["false"], "sig": "mine" }\n')
         cluster.wait(lambda: cluster.record(QUEUE + "/moved/x/by-hand"), 20, "the task leaves the inbox")
-        job, = cluster.submit("--array=1-3", "--", "test", "{}", "=", "2")
+        (job,) = cluster.submit("--array=1-3", "--", "test", "{}", "=", "2")
         cluster.result(job)
         for task_id in updated, cluster.record(QUEUE + "/moved/x/by-hand")["id"], job + "[1]":
             for _ in range(2):
@@ -102,15 +104,18 @@ class Forgery(unittest.TestCase):
 
     def test_worker_forges_hook(self):
         cluster, ledger = self.cluster, Ledger(self.cluster.folder)
-        genuine, = cluster.submit("--on-fail=echo ran >>" + ledger.path, "false")
+        (genuine,) = cluster.submit("--on-fail=echo ran >>" + ledger.path, "false")
         signature = json.loads(self.read(genuine))["task"]["sig"]
         cluster.wait(ledger.lines, 20, "the genuine hook runs")
         record = {"commands": ["touch " + self.proof], "state": "failed", "events": [{"id": genuine}], "sig": signature}
         self.thief.create("%s/hooks/%s" % (QUEUE, genuine.split(".", 1)[1]), json.dumps(record).encode())
 
         def rejections():
-            return [item for item in json.loads(cluster.zkq("status", "--json", "--failed").stdout)["items"]
-                    if item.get("reason_code") == "Unsigned"]
+            return [
+                item
+                for item in json.loads(cluster.zkq("status", "--json", "--failed").stdout)["items"]
+                if item.get("reason_code") == "Unsigned"
+            ]
 
         cluster.wait(rejections, 20, "the hook is rejected")
         rejected = rejections()[0]["id"]

@@ -23,10 +23,10 @@ from harness.stories import Cluster
 from kazoo.exceptions import NoAuthError, NoNodeError
 from kazoo.security import make_digest_acl_credential
 
-PARENT = "/apps"        # made by zkq, too
+PARENT = "/apps"  # made by zkq, too
 ROOT = PARENT + "/zkq"
 QUEUE = ROOT + "/queues/default"
-SESSION_MS = 2000       # the longest: so long a revocation waits for programs that hang
+SESSION_MS = 2000  # the longest: so long a revocation waits for programs that hang
 
 
 class Traffic:
@@ -93,8 +93,12 @@ class Keys(unittest.TestCase):
             except NoNodeError:
                 continue
             seen += 1
-            acl = {entry for entry in acl if not (entry[1].startswith(("read:", "zkq-seal:")) and entry[2] == 1)
-                   and not (entry[1].startswith(("store:", "worker:")) and entry[2] < 16)}
+            acl = {
+                entry
+                for entry in acl
+                if not (entry[1].startswith(("read:", "zkq-seal:")) and entry[2] == 1)
+                and not (entry[1].startswith(("store:", "worker:")) and entry[2] < 16)
+            }
             self.assertEqual(acl - {("world", "anyone", 1)} if path == ROOT else acl, want, path)
         return seen
 
@@ -117,7 +121,7 @@ class Keys(unittest.TestCase):
             add_members()
             self.admin(cluster, "init", "--keep-tree")
             self.admin(cluster, "secure")
-            self.assertNotIn("later", json.dumps(cluster.record(ROOT)))     # any client could have written them
+            self.assertNotIn("later", json.dumps(cluster.record(ROOT)))  # any client could have written them
 
             cluster.client.add_auth("digest", self.keys()[0])
             add_members()
@@ -136,7 +140,7 @@ class Keys(unittest.TestCase):
             cluster.worker("w1")
             cluster.ready(1)
             cluster.client.create(ROOT + "/theirs/below", b"", makepath=True)
-            for times in ("@yearly", "@monthly"):   # a schedule that was changed while the tree was open is kept
+            for times in ("@yearly", "@monthly"):  # a schedule that was changed while the tree was open is kept
                 self.assertEqual(cluster.zkq("cron", "set", "kept", "--at", times, "--", "true").returncode, 0)
             token = self.token(cluster)
             with Traffic(cluster) as traffic:
@@ -148,16 +152,24 @@ class Keys(unittest.TestCase):
                 with open(cluster.environment["ZKQ_CONFIG"], "w", encoding="ascii") as file:
                     file.write("[worker]\nopen = yes\n")
                 self.reload(cluster)
-                cluster.wait(lambda: all(re.search(" keys (admin|worker):", one.log()) for one in cluster.daemons), 20, "all present the key")
+                cluster.wait(
+                    lambda: all(re.search(" keys (admin|worker):", one.log()) for one in cluster.daemons),
+                    20,
+                    "all present the key",
+                )
                 # What our own client can only do before the tree is closed, which may be soon.
                 leader = cluster.leader()
                 for _ in range(20):
                     cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"]}', sequence=True)
                 # Broken off anywhere, while another dispatcher comes to lead, it goes on.
                 for i, delay in enumerate((0.01, 0.03, 0.06, 0.09)):
-                    sweep = subprocess.Popen(cluster.program("zkq") + ["admin", "secure"], env=cluster.environment,
-                                             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-                    time.sleep(random.uniform(0, 0.1) if stories.OPTIONS.all else delay)    # any moment is valid
+                    sweep = subprocess.Popen(
+                        cluster.program("zkq") + ["admin", "secure"],
+                        env=cluster.environment,
+                        stdout=subprocess.DEVNULL,
+                        stderr=subprocess.DEVNULL,
+                    )
+                    time.sleep(random.uniform(0, 0.1) if stories.OPTIONS.all else delay)  # any moment is valid
                     sweep.kill()
                     sweep.wait()
                     if i == 2:
@@ -181,11 +193,15 @@ class Keys(unittest.TestCase):
             dispatcher = cluster.dispatcher("d1")
             cluster.wait(lambda: cluster.client.exists(QUEUE + "/tasks"), 20, "the queue exists")
             for name, word in ("early", "a"), ("early", "b"), ("late", "a"):
-                self.assertEqual(cluster.zkq("cron", "set", name, "--at", "@every 1s", "--", "echo", word).returncode, 0)
+                self.assertEqual(
+                    cluster.zkq("cron", "set", name, "--at", "@every 1s", "--", "echo", word).returncode, 0
+                )
 
             def read_cursor(name):
                 """Returns the time of the cursor, and that time minus one second for each run that it has counted."""
-                cursor = cluster.wait(lambda: cluster.record(QUEUE + "/cursors/" + name), 20, "the schedule has a cursor")
+                cursor = cluster.wait(
+                    lambda: cluster.record(QUEUE + "/cursors/" + name), 20, "the schedule has a cursor"
+                )
                 at = int(datetime.datetime.fromisoformat(cursor["at"].replace("Z", "+00:00")).timestamp())
                 return at, at - cursor["created"] - cursor["skipped"] - cursor["missed"]
 
@@ -198,20 +214,28 @@ class Keys(unittest.TestCase):
             self.assertEqual(cluster.zkq("cron", "set", "late", "--at", "@every 1s", "--", "echo", "b").returncode, 0)
             restarted = time.time()
             cluster.dispatcher("d2")
-            cluster.wait(lambda: all(read_cursor(name)[0] > restarted for name in origins), 60, "the schedules continue")
+            cluster.wait(
+                lambda: all(read_cursor(name)[0] > restarted for name in origins), 60, "the schedules continue"
+            )
             self.assertEqual({name: read_cursor(name)[1] for name in origins}, origins)
 
     def token(self, cluster):
-        return cluster.wait(lambda: cluster.record(QUEUE + "/logkeys/w1"), 20, "the worker publishes its token")["token"]
+        return cluster.wait(lambda: cluster.record(QUEUE + "/logkeys/w1"), 20, "the worker publishes its token")[
+            "token"
+        ]
 
     @staticmethod
     def accepts(address, token):
-        return {401: False, 404: True}[pinned.status({"log": address, "token": token}, "/log/default.0.aaaaaaaaaaaa/1/stdout")]
+        return {401: False, 404: True}[
+            pinned.status({"log": address, "token": token}, "/log/default.0.aaaaaaaaaaaa/1/stdout")
+        ]
 
     def assert_token_replaced(self, cluster, old):
         address, new = cluster.record(ROOT + "/workers/w1")["log"], self.token(cluster)
         self.assertNotEqual(new, old)
-        cluster.wait(lambda: self.accepts(address, new) and not self.accepts(address, old), 20, "only the new token is accepted")
+        cluster.wait(
+            lambda: self.accepts(address, new) and not self.accepts(address, old), 20, "only the new token is accepted"
+        )
 
     def test_token_of_disconnected_worker(self):
         """The worker's znodes disappear with its session, so a revocation cannot wait for that worker."""
@@ -254,17 +278,21 @@ class Keys(unittest.TestCase):
         with self.begin(3 if stories.OPTIONS.all else 1) as cluster:
             self.closed_cluster(cluster)
             with Traffic(cluster) as traffic:
-                old, = self.keys()
+                (old,) = self.keys()
                 self.assertIn("Both keys of " + self.key_file, self.admin(cluster, "key", "--new"))
                 self.assertEqual(self.keys()[1:], [old])
-                revoke = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--revoke-old"], env=cluster.environment,
-                                          stderr=subprocess.PIPE, text=True)
+                revoke = subprocess.Popen(
+                    cluster.program("zkq") + ["admin", "key", "--revoke-old"],
+                    env=cluster.environment,
+                    stderr=subprocess.PIPE,
+                    text=True,
+                )
                 self.assertIn("waiting for dispatcher d", revoke.stderr.readline())
                 self.reload(cluster)
                 self.assertEqual(revoke.wait(120), 0, revoke.stderr.read())
                 revoke.stderr.close()
                 self.assertEqual(len(self.keys()), 1)
-                self.reload(cluster)        # a key less: a new session, and no task is harmed
+                self.reload(cluster)  # a key less: a new session, and no task is harmed
                 before = len(traffic.ids)
                 cluster.wait(lambda: len(traffic.ids) > before + 40, 20, "tasks come")
             cluster.client.add_auth("digest", self.keys()[0])
@@ -279,7 +307,9 @@ class Keys(unittest.TestCase):
             outdated = shutil.copy2(self.key_file, cluster.folder + "/outdated")
             self.admin(cluster, "key", "--new")
             for words in ("key", "--revoke-old"), ("key", "--new"), ("secure",):
-                self.assertIn("the tree has a newer key", self.admin(cluster, *words, "--auth-file=" + outdated, code=78))
+                self.assertIn(
+                    "the tree has a newer key", self.admin(cluster, *words, "--auth-file=" + outdated, code=78)
+                )
             cluster.client.add_auth("digest", self.keys()[0])
             self.closed_to(cluster, self.keys())
             self.admin(cluster, "secure", "--force", "--auth-file=" + outdated)
@@ -294,13 +324,21 @@ class Keys(unittest.TestCase):
         acl = cluster.client.get_acls(QUEUE + "/logkeys")[0]
         cluster.client.create(QUEUE + "/logkeys/w1", b'{"v":1,"token":"old"}', acl, ephemeral=True)
         result = cluster.client.create(QUEUE + "/done/0/k3v9q7xa2m4t", b"", acl)
-        process = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--new"], env=cluster.environment,
-                                   stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            cluster.program("zkq") + ["admin", "key", "--new"],
+            env=cluster.environment,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
         self.addCleanup(process.kill)
         # The tree is processed level by level, and this znode is one level below the token.
         cluster.wait(lambda: cluster.client.exists(result).aversion, 20, "the ACLs are changed")
         # A token has the ACL of its parent, except that the worker key has no rights on it.
-        return process, [entry for entry in cluster.client.get_acls(QUEUE + "/logkeys")[0] if not entry.id.id.startswith(("store:", "worker:"))]
+        return process, [
+            entry
+            for entry in cluster.client.get_acls(QUEUE + "/logkeys")[0]
+            if not entry.id.id.startswith(("store:", "worker:"))
+        ]
 
     def test_token_is_replaced_during_rotation(self):
         """A change of the old token's ACL could reach the new token instead, which then never counted as replaced."""
@@ -321,12 +359,14 @@ class Keys(unittest.TestCase):
     @staticmethod
     def keep_writing_back(thief, key_id):
         """The holder of the old key adds it to the root's record whenever it is removed."""
+
         def on_change(data, _):
             record = json.loads(data)
             if key_id not in record["keys"]["admin"]:
                 record["keys"]["admin"].append(key_id)
                 with contextlib.suppress(NoAuthError):
                     thief.set(ROOT, json.dumps(record).encode())
+
         thief.DataWatch(ROOT, on_change)
 
     @stories.short
@@ -335,22 +375,32 @@ class Keys(unittest.TestCase):
         that hung during the revocation."""
         with self.begin(3 if stories.OPTIONS.all else 1) as cluster:
             self.closed_cluster(cluster)
-            old, = self.keys()
+            (old,) = self.keys()
             thief = cluster.connect()
             thief.add_auth("digest", old)
             try:
                 self.admin(cluster, "key", "--new")
                 self.reload(cluster)
                 cluster.client.add_auth("digest", self.keys()[0])
-                hung = subprocess.Popen(cluster.program("zkq") + ["submit", "--hold", "--stream=-"], env=cluster.environment, text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=1)
+                hung = subprocess.Popen(
+                    cluster.program("zkq") + ["submit", "--hold", "--stream=-"],
+                    env=cluster.environment,
+                    text=True,
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    bufsize=1,
+                )
                 hung.stdin.write('{"argv":["true"]}\n')
                 self.assertTrue(hung.stdout.readline())
                 stories.suspend(hung.pid)
                 token = self.token(cluster)
                 self.keep_writing_back(thief, make_digest_acl_credential(*old.split(":")))
-                revoke = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--revoke-old"], env=cluster.environment)
-                cluster.wait(lambda: self.is_closed_to(cluster, self.keys()[:1]), 20, "all is closed for the first time")
+                revoke = subprocess.Popen(
+                    cluster.program("zkq") + ["admin", "key", "--revoke-old"], env=cluster.environment
+                )
+                cluster.wait(
+                    lambda: self.is_closed_to(cluster, self.keys()[:1]), 20, "all is closed for the first time"
+                )
                 hung.stdin.write('{"argv":["true"]}\n')
                 hung.send_signal(signal.SIGCONT)
                 hung.stdin.close()

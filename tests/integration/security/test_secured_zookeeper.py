@@ -22,7 +22,7 @@ from security.securedservers import host_name, read, write
 
 TUNNEL = SOURCE + "/etc/zkq-tunnel"
 TUNNEL_TIMEOUT = "no reply through the TLS tunnel in time"
-TICKET_S = 10       # lifetime of the daemons' tickets
+TICKET_S = 10  # lifetime of the daemons' tickets
 
 
 def has_kerberos():
@@ -71,8 +71,11 @@ class SecuredCluster(stories.Cluster):
         return "%s%s:%d" % ("tls:" if self.tls else "", host_name(server), server.port)
 
     def configure(self):
-        write(self.folder + "/zkq.conf", "[zookeeper]\nzk = %s\n" % self.hosts.replace(",", ",\n    ") +
-              "".join("%s = %s\n" % setting for setting in self.settings.items()))
+        write(
+            self.folder + "/zkq.conf",
+            "[zookeeper]\nzk = %s\n" % self.hosts.replace(",", ",\n    ")
+            + "".join("%s = %s\n" % setting for setting in self.settings.items()),
+        )
 
     def start_tunnel(self):
         if self.tunnel:
@@ -84,13 +87,16 @@ class SecuredCluster(stories.Cluster):
         def listens(address):
             with socket.socket() as probe:
                 return probe.connect_ex((address, 281)) == 0
+
         self.wait(lambda: all(map(listens, re.findall(r"accept = (.*):281", printed))), 10, "the tunnel listens")
 
     def expect(self, code, *arguments):
         """Runs zkq, checks its exit status, and returns its output and errors."""
         done = self.zkq(*arguments)
         if done.returncode != code:
-            raise AssertionError("zkq %s: exit %d: %s%s" % (" ".join(arguments), done.returncode, done.stdout, done.stderr))
+            raise AssertionError(
+                "zkq %s: exit %d: %s%s" % (" ".join(arguments), done.returncode, done.stdout, done.stderr)
+            )
         print("$ zkq %s\n%s" % (" ".join(arguments), done.stdout + done.stderr))
         return done.stdout + done.stderr
 
@@ -104,14 +110,14 @@ class SecuredCluster(stories.Cluster):
 
     def submit_long_task(self):
         """Returns a running task, which ends after finish_long_task()."""
-        task, = self.submit("sh", "-c", "until [ -e %s/go ]; do sleep 0.1; done" % self.folder)
+        (task,) = self.submit("sh", "-c", "until [ -e %s/go ]; do sleep 0.1; done" % self.folder)
         self.wait(lambda: "RUNNING" in self.zkq("show", task).stdout, 30, "the task runs")
         return task
 
     def finish_long_task(self, task):
         write(self.folder + "/go", "")
         self.expect(0, "wait", task)
-        item, = json.loads(self.zkq("show", "--json", task).stdout)["items"]
+        (item,) = json.loads(self.zkq("show", "--json", task).stdout)["items"]
         if item["attempt"] != 1:
             raise AssertionError("the task was restarted")
 
@@ -131,7 +137,9 @@ class SecuredCluster(stories.Cluster):
 
     def finding_without_timeout(self, subject):
         """Like finding(), but repeats zkq doctor while the TLS handshake is too slow for it, as on a busy machine."""
-        return self.wait(lambda: TUNNEL_TIMEOUT not in (text := self.finding(subject)) and text, 120, "a reply about " + subject)
+        return self.wait(
+            lambda: TUNNEL_TIMEOUT not in (text := self.finding(subject)) and text, 120, "a reply about " + subject
+        )
 
 
 @stories.slow
@@ -175,30 +183,43 @@ class Tls(unittest.TestCase):
                 said = cluster.expect(69, "status", "--timeout=3s", "--zk=" + cluster.name_of(server))
                 self.assertIn("a certificate was rejected; see journalctl -u zkq-tunnel", said)
                 self.assertRegex(cluster.tunnel.log(), reason)
-                self.assertIn("a certificate was rejected", cluster.finding_without_timeout(cluster.name_of(server) + ":"))
+                self.assertIn(
+                    "a certificate was rejected", cluster.finding_without_timeout(cluster.name_of(server) + ":")
+                )
 
             os.remove(cluster.folder + "/tls/client.pem")
             os.remove(cluster.folder + "/tls/client.key")
             cluster.start_tunnel()
-            self.assertIn("a certificate was rejected",
-                          cluster.expect(69, "status", "--timeout=3s", "--zk=" + cluster.name_of(good)))
+            self.assertIn(
+                "a certificate was rejected",
+                cluster.expect(69, "status", "--timeout=3s", "--zk=" + cluster.name_of(good)),
+            )
 
     def test_mistakes_are_explained(self):
         with SecuredCluster(1, tls=True) as cluster:
-            server, = cluster.ensemble.servers
-            self.assertIn("requires TLS (write tls:HOST:PORT)",
-                          cluster.expect(69, "status", "--timeout=3s", "--zk=" + server.endpoint))
-            self.assertIn("write tls:HOST:PORT", cluster.zkq("doctor", "--timeout=3s", "--zk=" + server.endpoint).stdout)
+            (server,) = cluster.ensemble.servers
+            self.assertIn(
+                "requires TLS (write tls:HOST:PORT)",
+                cluster.expect(69, "status", "--timeout=3s", "--zk=" + server.endpoint),
+            )
+            self.assertIn(
+                "write tls:HOST:PORT", cluster.zkq("doctor", "--timeout=3s", "--zk=" + server.endpoint).stdout
+            )
             self.assertIn("no TLS tunnel to this server", cluster.expect(69, "status", "--zk=tls:other.zkq.test:2281"))
-            self.assertIn("write every server as tls:", cluster.expect(78, "status", "--zk=%s,zk2:2281" % cluster.hosts))
+            self.assertIn(
+                "write every server as tls:", cluster.expect(78, "status", "--zk=%s,zk2:2281" % cluster.hosts)
+            )
             cluster.ensemble.pause_server(server)
             self.assertIn(TUNNEL_TIMEOUT, cluster.finding(cluster.name_of(server) + ":"))
             cluster.ensemble.resume_server(server)
 
             def tunnel_error():
-                done = subprocess.run([TUNNEL, cluster.folder], env=cluster.environment, capture_output=True, text=True, check=False)
+                done = subprocess.run(
+                    [TUNNEL, cluster.folder], env=cluster.environment, capture_output=True, text=True, check=False
+                )
                 self.assertEqual(done.returncode, 78)
                 return done.stderr
+
             os.remove(cluster.folder + "/tls/ca.pem")
             self.assertIn("ca.pem is missing", tunnel_error())
             cluster.hosts = server.endpoint
@@ -255,11 +276,17 @@ class Kerberos(unittest.TestCase):
             expiry = time.time() + TICKET_S + 1
             wait_until(lambda: time.time() > expiry, TICKET_S, "the daemons' tickets have expired")
             cluster.ensemble.pause_server(cluster.ensemble.servers[0])
-            cluster.wait(lambda: all("cannot be reached" in daemon.log() for daemon in (cluster.d1, cluster.w1)), 60,
-                         "the daemons have lost their connections")
+            cluster.wait(
+                lambda: all("cannot be reached" in daemon.log() for daemon in (cluster.d1, cluster.w1)),
+                60,
+                "the daemons have lost their connections",
+            )
             cluster.ensemble.resume_server(cluster.ensemble.servers[0])
-            cluster.wait(lambda: all("the KDC is down" in daemon.log() for daemon in (cluster.d1, cluster.w1)), 60,
-                         "the daemons log the cause")
+            cluster.wait(
+                lambda: all("the KDC is down" in daemon.log() for daemon in (cluster.d1, cluster.w1)),
+                60,
+                "the daemons log the cause",
+            )
             cluster.kdc.start()
             cluster.expect(0, "run", "--timeout=200s", "true")
             cluster.finish_long_task(task)
@@ -272,11 +299,17 @@ class Kerberos(unittest.TestCase):
                 cluster.expect(0, "status", "--kerberos-service=" + service)
             self.assertIn("not found in Kerberos database", cluster.expect(78, "status", "--kerberos-service=zk"))
             cluster.kdc.add("other/zk1.zkq.test", cluster.folder + "/other.keytab")
-            self.assertIn("the server rejected the ticket for other@zk1", cluster.expect(78, "status", "--kerberos-service=other"))
+            self.assertIn(
+                "the server rejected the ticket for other@zk1", cluster.expect(78, "status", "--kerberos-service=other")
+            )
             self.assertIn("not a service name", cluster.expect(78, "status", "--kerberos-service=a@b"))
-            self.assertIn("cannot get a ticket with the keytab", cluster.expect(78, "status", "--kerberos-keytab=keys/admin"))
+            self.assertIn(
+                "cannot get a ticket with the keytab", cluster.expect(78, "status", "--kerberos-keytab=keys/admin")
+            )
             with zkserver.Ensemble() as plain:
-                self.assertIn("does not offer Kerberos", cluster.expect(78, "status", "--zk=zk1.zkq.test:%d" % plain.address[1]))
+                self.assertIn(
+                    "does not offer Kerberos", cluster.expect(78, "status", "--zk=zk1.zkq.test:%d" % plain.address[1])
+                )
             stories.suspend(cluster.kdc.process.pid)
             self.assertIn("the KDC does not answer", cluster.expect(69, "status"))
             cluster.kdc.process.send_signal(signal.SIGCONT)
@@ -305,7 +338,8 @@ class Kerberos(unittest.TestCase):
         with SecuredCluster(1, tls=True, kerberos=True) as cluster, nspawn.Machine(share=cluster.folder) as machine:
             cluster.tunnel.kill()
             machine.run(nspawn.INSTALL)
-            machine.run("""set -e; cd /opt/share
+            machine.run(
+                """set -e; cd /opt/share
                 mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
                 cat hosts > /etc/hosts; cp krb5.conf /etc; cp -r tls /etc/zkq
                 install -m 640 -g zkq-keytab zkq.keytab /etc/zkq
@@ -314,11 +348,18 @@ class Kerberos(unittest.TestCase):
                 systemctl restart zkq-tunnel
                 zkq admin init --timeout=60s
                 systemctl start zkq-dispatcher zkq-worker zkq-web
-                zkq ping --wait --timeout=60s""")
-            self.assertIn("Permission denied", machine.run("! zkq run cat /etc/zkq/zkq.keytab /etc/zkq/tls/client.key 2>&1"))
+                zkq ping --wait --timeout=60s"""
+            )
+            self.assertIn(
+                "Permission denied", machine.run("! zkq run cat /etc/zkq/zkq.keytab /etc/zkq/tls/client.key 2>&1")
+            )
             self.assertEqual(machine.run("ps -o user:20= -p " + machine.pid("zkq-tunnel")), "zkq-tunnel\n")
-            self.assertIn("default", machine.run(
-                "curl -fsS --noproxy '*' -H \"Authorization: Bearer $(cat /etc/zkq/keys/admin)\" 127.0.0.1:8642/v1/queues"))
+            self.assertIn(
+                "default",
+                machine.run(
+                    "curl -fsS --noproxy '*' -H \"Authorization: Bearer $(cat /etc/zkq/keys/admin)\" 127.0.0.1:8642/v1/queues"
+                ),
+            )
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             tunnel = machine.pid("zkq-tunnel")
             machine.run("kill -9 " + tunnel)

@@ -25,10 +25,30 @@ from kazoo.security import ACL, Id, make_digest_acl_credential
 READABLE = [ACL(1, Id("world", "anyone"))]
 TOKEN = "k3v9q7xa2m4t"
 TASK = "5.878c2267bd76dfe7.-.%s-0000000017" % TOKEN
-SAMPLES = {"candidate": "0" * 32 + "-n_0000000001", "w": "w1", "inc": "abcd1234", "r": "1", "n": "1", "verb": "kill",
-           "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"), "name": "x", "hour": "2026-12-24T18", "q": "render",
-           "hash": "878c2267bd76dfe7", "2hex": "87", "shard": "x", "seg": "0", "task": TASK, "batch": TOKEN, "token": TOKEN,
-           "member": TOKEN + "_1", "job": TOKEN, "i": "s1", "code": "NoMatch", "h": "878c2267"}
+SAMPLES = {
+    "candidate": "0" * 32 + "-n_0000000001",
+    "w": "w1",
+    "inc": "abcd1234",
+    "r": "1",
+    "n": "1",
+    "verb": "kill",
+    "claim": "1:render:0:%s:1:%s" % (TASK, "0" * 31 + "1"),
+    "name": "x",
+    "hour": "2026-12-24T18",
+    "q": "render",
+    "hash": "878c2267bd76dfe7",
+    "2hex": "87",
+    "shard": "x",
+    "seg": "0",
+    "task": TASK,
+    "batch": TOKEN,
+    "token": TOKEN,
+    "member": TOKEN + "_1",
+    "job": TOKEN,
+    "i": "s1",
+    "code": "NoMatch",
+    "h": "878c2267",
+}
 
 
 def read_source(path):
@@ -55,10 +75,15 @@ class Teams(TeamCase):
         create.create(path + "/probe")
         create.delete(path + "/absent/absent")
         check.check(path, 12345)
-        return [("r", client.get_async(path)), ("r", client.get_children_async(path)), ("r", check.commit_async()),
-                ("w", client.set_async(path, b"", 12345)), ("c", create.commit_async()),
-                ("d", client.delete_async(path + "/absent")),
-                ("a", client.set_acls_async(path, [ACL(1, Id("world", "anyone"))], 12345))]
+        return [
+            ("r", client.get_async(path)),
+            ("r", client.get_children_async(path)),
+            ("r", check.commit_async()),
+            ("w", client.set_async(path, b"", 12345)),
+            ("c", create.commit_async()),
+            ("d", client.delete_async(path + "/absent")),
+            ("a", client.set_acls_async(path, [ACL(1, Id("world", "anyone"))], 12345)),
+        ]
 
     @staticmethod
     def is_allowed(reply):
@@ -70,12 +95,27 @@ class Teams(TeamCase):
         """Every kind of znode, key and operation: the server must enforce the table of PROTOCOL.md."""
         rights = documented_rights()
         kinds = re.search(r"enum node_kind \{(.*?)NODE_KINDS", read_source("src/core/model/node.h"), re.S)[1]
-        self.assertEqual(len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN")
-        columns = {"worker": 0, "render": 1, "read": 2, "render.read": 2, "render.worker": 0,
-                   "sales": 1, "sales.read": 2, "sales.worker": 0, "store": 2}
-        with self.begin(*(name for name in columns if name not in ("worker", "store", "read", "render", "sales"))) as cluster:
+        self.assertEqual(
+            len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN"
+        )
+        columns = {
+            "worker": 0,
+            "render": 1,
+            "read": 2,
+            "render.read": 2,
+            "render.worker": 0,
+            "sales": 1,
+            "sales.read": 2,
+            "sales.worker": 0,
+            "store": 2,
+        }
+        with self.begin(
+            *(name for name in columns if name not in ("worker", "store", "read", "render", "sales"))
+        ) as cluster:
             worker = cluster.worker("w1", queues="render")
-            cluster.wait(lambda: cluster.client.exists(self.root + "/queues/render/logkeys/w1"), 20, "the token is published")
+            cluster.wait(
+                lambda: cluster.client.exists(self.root + "/queues/render/logkeys/w1"), 20, "the token is published"
+            )
             # The worker's ephemeral znodes go with it, so they are recreated with the ACLs that it chose.
             acls = {path: cluster.client.get_acls(path)[0] for path in rights if cluster.client.exists(path)}
             worker.terminate()
@@ -91,13 +131,13 @@ class Teams(TeamCase):
                     if key and key.startswith("sales") and ("/queues/render" in path or ":render:" in path):
                         expected = ""
                     if key and key.endswith(".worker") and path.endswith(SAMPLES["inc"]):
-                        expected = "r"      # the assignment znode of a worker with another key
+                        expected = "r"  # the assignment znode of a worker with another key
                     if key and key.endswith(".worker") and path == self.root + "/assign":
-                        expected = "r"      # the leader creates their assignment znodes
+                        expected = "r"  # the leader creates their assignment znodes
                     if key and key.endswith(".worker") and path in (self.root + "/drain", self.root + "/roster"):
-                        expected = "r"      # a right to delete would apply to the znodes of all workers
+                        expected = "r"  # a right to delete would apply to the znodes of all workers
                     if key and key.endswith(".worker") and "/o:" in path:
-                        expected = ""       # an order for no queue; see test_orders_of_other_queues
+                        expected = ""  # an order for no queue; see test_orders_of_other_queues
                     if key == "store" and re.search("/(log|store)keys/", path):
                         expected = ""
                     elif key == "store" and "/store" in path:
@@ -115,9 +155,14 @@ class Teams(TeamCase):
             self.zkq("sales", "wait", self.submit("sales", "sales", "--name=secret", "--", "false"), code=1)
             self.zkq("sales", "cron", "set", "-Q", "sales", "secret", "--at", "@yearly", "--", "true")
 
-            self.assertEqual(self.zkq("render", "run", "-q", "-Q", "render", "--idempotency-key=once", "--", "echo", "hello"), "hello\n")
+            self.assertEqual(
+                self.zkq("render", "run", "-q", "-Q", "render", "--idempotency-key=once", "--", "echo", "hello"),
+                "hello\n",
+            )
             done = self.submit("render", "render", "--", "echo", "frame")
-            failed = self.submit("render", "render", "--retries=1", "--retry-delay=1ms", "--on-fail=true", "--", "false")
+            failed = self.submit(
+                "render", "render", "--retries=1", "--retry-delay=1ms", "--on-fail=true", "--", "false"
+            )
             job = self.submit("render", "render", "--array=1-3", "--", "sh", "-c", "test $ZKQ_INDEX != 2")
             stuck = self.submit("render", "render", "--where=gpu==yes", "--", "true")
             running = self.submit("render", "render", "--", "sleep", "600")
@@ -125,9 +170,21 @@ class Teams(TeamCase):
             for times in "@yearly", "@monthly":
                 self.zkq("render", "cron", "set", "-Q", "render", "nightly", "--at", times, "--", "true")
             for key in "render", "render.read":
-                for command in (["status"], ["list"], ["list", "--all"], ["queue", "list"], ["worker", "list"], ["results", done],
-                                ["cron", "list"], ["cron", "show", "nightly"], ["limit", "list"], ["show", job],
-                                ["status", done], ["wait", done], ["explain", running]):
+                for command in (
+                    ["status"],
+                    ["list"],
+                    ["list", "--all"],
+                    ["queue", "list"],
+                    ["worker", "list"],
+                    ["results", done],
+                    ["cron", "list"],
+                    ["cron", "show", "nightly"],
+                    ["limit", "list"],
+                    ["show", job],
+                    ["status", done],
+                    ["wait", done],
+                    ["explain", running],
+                ):
                     self.assertNotRegex(self.zkq(key, *command), "secret|[Nn]ot allowed|unreadable")
                 self.assertIn(stuck, self.zkq(key, "list"))
                 self.assertIn("gpu", self.zkq(key, "explain", stuck))
@@ -136,14 +193,26 @@ class Teams(TeamCase):
                 self.assertIn("key " + key, findings)
                 self.assertNotRegex(findings, "secret|not allowed|does not exist")
             self.assertIn("secret", self.zkq("read", "list"))
-            for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
-                            ["dismiss", job],
-                            ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
-                            ["cron", "run", "nightly"], ["cron", "remove", "nightly"], ["queue", "pause", "render"],
-                            ["queue", "resume", "render"]):
+            for command in (
+                ["hold", stuck],
+                ["release", stuck],
+                ["update", "--priority=7", stuck],
+                ["cancel", stuck, running],
+                ["dismiss", job],
+                ["retry", failed],
+                ["retry", job],
+                ["cron", "pause", "nightly"],
+                ["cron", "resume", "nightly"],
+                ["cron", "run", "nightly"],
+                ["cron", "remove", "nightly"],
+                ["queue", "pause", "render"],
+                ["queue", "resume", "render"],
+            ):
                 self.refused("render.read", "render", *command)
                 self.zkq("render", *command)
-            self.zkq("render", "submit", "-Q", "render", "--stream=-", text='{"noop":true}\n' * 600)   # opens a new segment
+            self.zkq(
+                "render", "submit", "-Q", "render", "--stream=-", text='{"noop":true}\n' * 600
+            )  # opens a new segment
             cluster.wait(lambda: not cluster.live("render"), 60, "all tasks of render end")
             self.assert_acls_follow_table()
             self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor", "-v").stdout)
@@ -155,27 +224,51 @@ class Teams(TeamCase):
             held = self.submit("sales", "sales", "--hold", "--", "true")
             self.zkq("sales", "wait", done)
             self.zkq("sales", "cron", "set", "-Q", "sales", "report", "--at", "@yearly", "--", "true")
-            for command in (["submit", "-Q", "sales", "--", "true"], ["list", "-Q", "sales"], ["status", held], ["show", done],
-                            ["explain", held], ["cancel", held], ["release", held], ["retry", done],
-                            ["logs", done], ["logs", "-f", held], ["get", done], ["results", "-Q", "sales"],
-                            ["cron", "list", "-Q", "sales"], ["cron", "run", "-Q", "sales", "report"],
-                            ["cron", "set", "-Q", "sales", "x", "--at", "@daily", "--", "true"],
-                            ["queue", "pause", "sales"], ["queue", "resume", "sales"],
-                            ["submit", "-Q", "render", "--after", held, "--", "true"]):
+            for command in (
+                ["submit", "-Q", "sales", "--", "true"],
+                ["list", "-Q", "sales"],
+                ["status", held],
+                ["show", done],
+                ["explain", held],
+                ["cancel", held],
+                ["release", held],
+                ["retry", done],
+                ["logs", done],
+                ["logs", "-f", held],
+                ["get", done],
+                ["results", "-Q", "sales"],
+                ["cron", "list", "-Q", "sales"],
+                ["cron", "run", "-Q", "sales", "report"],
+                ["cron", "set", "-Q", "sales", "x", "--at", "@daily", "--", "true"],
+                ["queue", "pause", "sales"],
+                ["queue", "resume", "sales"],
+                ["submit", "-Q", "render", "--after", held, "--", "true"],
+            ):
                 self.refused("render", "sales", *command)
-            self.refused("render", "sales", "wait", done, code=125)     # its other exit codes are those of the task
-            for command in (["queue", "set", "--weight=1000", "render"], ["queue", "create", "more"], ["queue", "remove", "render"],
-                            ["worker", "drain", "w1"], ["limit", "set", "db", "1"], ["admin", "key", "sales", "--new"],
-                            ["admin", "key", "--new"], ["admin", "secure"], ["admin", "export"], ["admin", "fsck"]):
+            self.refused("render", "sales", "wait", done, code=125)  # its other exit codes are those of the task
+            for command in (
+                ["queue", "set", "--weight=1000", "render"],
+                ["queue", "create", "more"],
+                ["queue", "remove", "render"],
+                ["worker", "drain", "w1"],
+                ["limit", "set", "db", "1"],
+                ["admin", "key", "sales", "--new"],
+                ["admin", "key", "--new"],
+                ["admin", "secure"],
+                ["admin", "export"],
+                ["admin", "fsck"],
+            ):
                 self.refused("render", "admin", *command)
             for key in "worker", "read":
                 self.refused(key, "sales", "submit", "-Q", "sales", "--", "true")
             self.zkq("worker", "list", code=NOT_ALLOWED)
             for command in ["queue", "list"], ["cron", "list"], ["cron", "show", "report"]:
                 self.refused("worker", "read", *command)
-            for queue in "sales", "render":     # neither --force nor the key of the queue would help
+            for queue in "sales", "render":  # neither --force nor the key of the queue would help
                 self.refused("sales", "admin", "queue", "remove", queue)
-            self.assertIn("lock out worker w1; stop these daemons", self.zkq(None, "admin", "key", "worker", "--remove", code=75))
+            self.assertIn(
+                "lock out worker w1; stop these daemons", self.zkq(None, "admin", "key", "worker", "--remove", code=75)
+            )
             self.assertIn("no such queue", self.zkq("render", "list", "-Q", "rendr", code=65))
             self.assertIn("no such queue", self.zkq(None, "admin", "key", "rendr.read", "--new", code=1))
             self.assertIn("--file needs", self.zkq(None, "admin", "key", "render", "--new", "--file=", code=64))
@@ -189,11 +282,14 @@ class Teams(TeamCase):
             for path in "/v1/tasks/" + held, "/v1/tasks/%s/output" % done, "/v1/tasks/%s/files" % done:
                 web("GET", path, status=403, token=token)
             for method in "task.list", "queue.list", "cluster.overview", "failure.list", "schedule.list":
-                self.assertNotRegex(json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales')
+                self.assertNotRegex(
+                    json.dumps(web("POST", "/v1/" + method, {}, token=token).json), r'sales\.|"(name|queue)": "sales'
+                )
             web("POST", "/v1/failure.list", {}, status=403, token="digest:" + self.secret("worker"))
 
     def test_unusable_key_files(self):
         """A permission error names the key file that should have granted access, and why it does not."""
+
         def explain(*arguments):
             return self.zkq(None, *arguments, code=NOT_ALLOWED)
 
@@ -203,7 +299,9 @@ class Teams(TeamCase):
                 os.unlink(self.keys + name)
             # To a client, a revoked key is one whose name the tree lists with another secret.
             for name in "sales", *("s%d" % i for i in range(7)):
-                with open(os.open(self.keys + name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+                with open(
+                    os.open(self.keys + name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii"
+                ) as file:
                     file.write("digest:%s:limited-old\n" % name)
             self.assertIn(self.keys + "sales was not loaded, because the limit is 8", explain("list", "-Q", "sales"))
             self.assertIn("1 of your access keys is not loaded", cluster.zkq("doctor", "-v").stdout)
@@ -228,9 +326,13 @@ class Teams(TeamCase):
             os.rename(self.keys + "admin", self.keys + "prod")
             secrets = {name: self.secret(name) for name in ("prod", "read", "worker", "sales")}
             for queue in "admin", "read", "store", "worker", "sales.read", "sales.worker":
-                self.assertNotEqual(self.run_with("prod", "queue", "create", queue, "--unix-group", GROUP).returncode, 0)
-            for command in (("queue", "create", "prod", "--unix-group", GROUP),
-                            ("admin", "key", "render", "--new", "--file=" + self.keys + "sales")):
+                self.assertNotEqual(
+                    self.run_with("prod", "queue", "create", queue, "--unix-group", GROUP).returncode, 0
+                )
+            for command in (
+                ("queue", "create", "prod", "--unix-group", GROUP),
+                ("admin", "key", "render", "--new", "--file=" + self.keys + "sales"),
+            ):
                 self.assertIn("contains another access key", self.zkq("prod", *command, code=78))
             self.assertEqual({name: self.secret(name) for name in secrets}, secrets)
             self.assertEqual(sorted(self.cluster.children(self.root + "/queues")), ["default", "render", "sales"])
@@ -297,7 +399,7 @@ class Teams(TeamCase):
             cluster.wait(lambda: cluster.record(cursor)["at"] > before["at"], 30, "the schedule continues")
             self.assertEqual(cluster.client.exists(cursor).czxid, created)
             self.zkq("render", "cron", "remove", "often")
-            self.assertFalse(cluster.record(cursor).get("times"))   # only the unfinished run remains
+            self.assertFalse(cluster.record(cursor).get("times"))  # only the unfinished run remains
 
     def test_keys_change_under_load(self):
         with self.begin_with_short_sessions() as cluster:
@@ -315,8 +417,11 @@ class Teams(TeamCase):
                 for name in "render", "worker":
                     self.zkq(None, "admin", "key", name, "--new")
                 refused = conditions.with_short_timeout(
-                    lambda timeout: self.run_with(None, "admin", "key", "worker", "--revoke-old", "--timeout=" + timeout),
-                    lambda done: "lock out" in done.stdout + done.stderr)
+                    lambda timeout: self.run_with(
+                        None, "admin", "key", "worker", "--revoke-old", "--timeout=" + timeout
+                    ),
+                    lambda done: "lock out" in done.stdout + done.stderr,
+                )
                 self.assertIn("lock out worker w1", refused.stdout + refused.stderr)
                 self.assertEqual(refused.returncode, 75)
                 cluster.daemons[1].signal(signal.SIGHUP)
@@ -363,8 +468,11 @@ class Teams(TeamCase):
         transaction.set_data(path, b'{"v":1,"r":2,"slots":4,"lost_after":600}')
         transaction.create(path + "/live-2", b"", READABLE, True)
         if claim:
-            transaction.create("%s/1:sales:0:%s:1:%s" % (path, self.cluster.live("sales")[0], "0" * 31 + "1"),
-                               b'{"v":1,"message":"forged"}', READABLE)
+            transaction.create(
+                "%s/1:sales:0:%s:1:%s" % (path, self.cluster.live("sales")[0], "0" * 31 + "1"),
+                b'{"v":1,"message":"forged"}',
+                READABLE,
+            )
         self.assertFalse([result for result in transaction.commit() if isinstance(result, Exception)])
         return attacker, path
 
@@ -372,7 +480,9 @@ class Teams(TeamCase):
         """Its key gives the team no hold on other queues, even if it is used with a modified worker."""
         with self.begin("render.worker") as cluster:
             worker = cluster.worker("own", queues="render,sales", extra=["--auth-file=" + self.keys + "render.worker"])
-            cluster.wait(lambda: "waiting for the leader" in worker.log(), 20, "the worker asks for its assignment znode")
+            cluster.wait(
+                lambda: "waiting for the leader" in worker.log(), 20, "the worker asks for its assignment znode"
+            )
             dispatcher = cluster.dispatcher("d1")
             task = self.submit("render", "render", "--", "echo", "mine")
             self.zkq("render", "wait", task)
@@ -382,11 +492,17 @@ class Teams(TeamCase):
 
             victim = self.submit("sales", "sales", "--", "true")
             attacker, _ = self.forge_worker("fake", claim=False)
-            cluster.wait(lambda: "worker fake: registered" in dispatcher.log(), 20, "the leader has read the forged worker")
+            cluster.wait(
+                lambda: "worker fake: registered" in dispatcher.log(), 20, "the leader has read the forged worker"
+            )
             self.zkq("render", "run", "-Q", "render", "--", "true")
             self.assertEqual([name for name in cluster.claim_znodes() if ":sales:" in name], [])
-            self.assertRaises(NoAuthError, attacker.create, self.root + "/assign/hidden.abcd1234", acl=[ACL(31, Id("auth", ""))])
-            self.assertRaises(NoAuthError, attacker.create, self.request_assignment(attacker, "x", "abcd1234", "sales") + "/live-1")
+            self.assertRaises(
+                NoAuthError, attacker.create, self.root + "/assign/hidden.abcd1234", acl=[ACL(31, Id("auth", ""))]
+            )
+            self.assertRaises(
+                NoAuthError, attacker.create, self.request_assignment(attacker, "x", "abcd1234", "sales") + "/live-1"
+            )
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
 
@@ -409,7 +525,9 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             worker = cluster.worker("w1", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
             path, started = self.root + "/workers/w1", cluster.folder + "/started"
-            task = self.submit("render", "render", "--", "sh", "-c", "touch $0; while [ -e $0 ]; do sleep 0.1; done", started)
+            task = self.submit(
+                "render", "render", "--", "sh", "-c", "touch $0; while [ -e $0 ]; do sleep 0.1; done", started
+            )
             cluster.wait(lambda: os.path.exists(started), 20, "the task starts")
 
             def reload():
@@ -427,7 +545,9 @@ class Teams(TeamCase):
             for event in reload, crash, expire:
                 before = cluster.record(path)["r"]
                 event()
-                cluster.wait(lambda r=before: (cluster.record(path) or {}).get("r", 0) > r, 30, "it registers: " + event.__name__)
+                cluster.wait(
+                    lambda r=before: (cluster.record(path) or {}).get("r", 0) > r, 30, "it registers: " + event.__name__
+                )
             self.assertIn("image", str(cluster.record(path)["features"]))
             os.unlink(started)
             self.assertEqual(cluster.result(task)["attempt"], 1)
@@ -451,7 +571,7 @@ class Teams(TeamCase):
             exported = self.run_with("admin", "admin", "export")
             self.assertIn("assign/fake.abcd1234/live-2", exported.stdout)
             self.assertNotIn("assign/fake.abcd1234/1:sales:", exported.stdout)
-            self.assertIn(": 1 could not be read", exported.stderr)     # the claim for render, not the forged one
+            self.assertIn(": 1 could not be read", exported.stderr)  # the claim for render, not the forged one
 
             dispatcher.terminate()
             cluster.dispatcher("d2")
@@ -467,9 +587,11 @@ class Teams(TeamCase):
             inc, attacker = cluster.record(self.root + "/workers/w1")["inc"], self.connect("render.worker")
             with self.stopped_worker():
                 cluster.client.delete(self.root + "/workers/w1")
-                cluster.client.delete("%s/assign/w1.%s" % (self.root, inc), recursive=True)     # as after a long outage
+                cluster.client.delete("%s/assign/w1.%s" % (self.root, inc), recursive=True)  # as after a long outage
                 path = self.request_assignment(attacker, "w1", inc, "render")
-            cluster.wait(lambda: cluster.children(path) or "not allowed to register" in worker.log(), 20, "the worker returns")
+            cluster.wait(
+                lambda: cluster.children(path) or "not allowed to register" in worker.log(), 20, "the worker returns"
+            )
             self.assertEqual(cluster.children(path), [])
 
     def test_forged_workers_after_their_key_is_removed(self):
@@ -502,21 +624,30 @@ class Teams(TeamCase):
             victim = self.submit("sales", "sales", "--", "true")
             record = b'{"v":1,"inc":"abcd1234","r":1,"slots":4,"queues":["sales"]}'
             report = b'{"v":1,"r":1,"slots":4,"lost_after":600}'
-            admin, own = (ACL(31, Id("digest", make_digest_acl_credential(*self.secret(key).split(":"))))
-                          for key in ("admin", "render.worker"))
+            admin, own = (
+                ACL(31, Id("digest", make_digest_acl_credential(*self.secret(key).split(":"))))
+                for key in ("admin", "render.worker")
+            )
             client = cluster.client
             for name, data, seen in ("empty", b"{}", "its report cannot be read"), ("valid", report, "lost"):
                 path = "%s/assign/%s.abcd1234" % (self.root, name)
                 client.create(self.root + "/workers/" + name, record, READABLE, ephemeral=True)
                 client.create(path, data, [admin])
-                cluster.wait(lambda: "worker %s: %s" % (name, seen) in dispatcher.log(), 20, "the leader has read the first znode")
+                cluster.wait(
+                    lambda: "worker %s: %s" % (name, seen) in dispatcher.log(),
+                    20,
+                    "the leader has read the first znode",
+                )
                 transaction = client.transaction()
                 transaction.delete(path)
                 transaction.create(path, report, [admin, own])
                 transaction.create(path + "/live-1", b"", READABLE, True)
                 transaction.commit()
-                cluster.wait(lambda: cluster.claim_znodes() or "worker %s: registered" % name in dispatcher.log(), 20,
-                             "the leader has read the second znode")
+                cluster.wait(
+                    lambda: cluster.claim_znodes() or "worker %s: registered" % name in dispatcher.log(),
+                    20,
+                    "the leader has read the second znode",
+                )
                 self.assertEqual(cluster.claim_znodes(), [])
             cluster.worker("w1", queues="sales")
             self.assertEqual(cluster.result(victim)["worker"], "w1")
@@ -534,14 +665,22 @@ class Teams(TeamCase):
         """Labels that another client gives a worker attract no tasks."""
         with self.begin("render.worker") as cluster:
             self.start()
-            victim, path = self.submit("sales", "sales", "--where=zone==secure", "--", "true"), self.root + "/workers/w1"
+            victim, path = (
+                self.submit("sales", "sales", "--where=zone==secure", "--", "true"),
+                self.root + "/workers/w1",
+            )
             transaction = self.connect("render.worker").transaction()
             transaction.delete(path)
-            transaction.create(path, json.dumps(dict(cluster.record(path), labels={"zone": "secure"})).encode(), ephemeral=True)
-            with self.stopped_worker():     # or it would restore its record at once
+            transaction.create(
+                path, json.dumps(dict(cluster.record(path), labels={"zone": "secure"})).encode(), ephemeral=True
+            )
+            with self.stopped_worker():  # or it would restore its record at once
                 transaction.commit()
-                cluster.wait(lambda: cluster.claim_znodes() or "has replaced its record" in cluster.leader().log(), 20,
-                             "the leader has read the forged record")
+                cluster.wait(
+                    lambda: cluster.claim_znodes() or "has replaced its record" in cluster.leader().log(),
+                    20,
+                    "the leader has read the forged record",
+                )
                 self.assertEqual(cluster.claim_znodes(), [])
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
             cluster.worker("w2", queues="sales", extra=["--label=zone=secure"])
@@ -553,9 +692,12 @@ class Teams(TeamCase):
             self.start()
             task = self.submit("sales", "sales", "--", "sleep", "600")
             cluster.wait(cluster.claim_znodes, 20, "the task is assigned")
-            order = "%s/assign/%s/o:%s:kill" % (self.root, cluster.children(self.root + "/assign")[0],
-                                                cluster.claim_znodes()[0].partition(":")[0])
-            with self.stopped_worker():     # so that the order stays
+            order = "%s/assign/%s/o:%s:kill" % (
+                self.root,
+                cluster.children(self.root + "/assign")[0],
+                cluster.claim_znodes()[0].partition(":")[0],
+            )
+            with self.stopped_worker():  # so that the order stays
                 self.zkq("sales", "cancel", "--no-wait", "--reason=secret", task)
                 cluster.wait(lambda: cluster.client.exists(order), 20, "the order is created")
                 for key in "worker", "sales.worker":
@@ -569,9 +711,26 @@ class Teams(TeamCase):
         run."""
         with self.begin() as cluster:
             team, stranger, queue = self.connect("render"), self.connect(None), self.root + "/queues/render"
-            self.zkq("render", "cron", "set", "-Q", "render", "model", "--at", "@yearly", "--", "touch", cluster.folder + "/ran")
-            schedule, acl = team.get(queue + "/schedules/model")[0], cluster.client.get_acls(queue + "/schedules/model")[0]
-            changed, unchanged = (team.create(queue + "/inbox/t-", b'{"argv":["true"]}', sequence=True) for _ in range(2))
+            self.zkq(
+                "render",
+                "cron",
+                "set",
+                "-Q",
+                "render",
+                "model",
+                "--at",
+                "@yearly",
+                "--",
+                "touch",
+                cluster.folder + "/ran",
+            )
+            schedule, acl = (
+                team.get(queue + "/schedules/model")[0],
+                cluster.client.get_acls(queue + "/schedules/model")[0],
+            )
+            changed, unchanged = (
+                team.create(queue + "/inbox/t-", b'{"argv":["true"]}', sequence=True) for _ in range(2)
+            )
             stranger.set(changed, json.dumps({"argv": ["touch", cluster.folder + "/ran"]}).encode())
             for name in "open", "disguised":
                 stranger.set(team.create(queue + "/schedules/" + name, schedule), schedule)
@@ -586,7 +745,10 @@ class Teams(TeamCase):
                     self.assertIn("schedules/disguised", findings)
                     self.zkq(None, "admin", "key", "render", "--new")
             cluster.wait_ended(2, 30, "render")
-            states = [cluster.state(cluster.record(queue + "/moved/0/" + path.rpartition("/")[2])["id"]) for path in (changed, unchanged)]
+            states = [
+                cluster.state(cluster.record(queue + "/moved/0/" + path.rpartition("/")[2])["id"])
+                for path in (changed, unchanged)
+            ]
             self.assertEqual(states, ["failed", "done"])
             self.assertFalse(os.path.exists(cluster.folder + "/ran"))
 
@@ -624,7 +786,11 @@ class Teams(TeamCase):
             held = self.submit("sales", "sales", "--hold", "--", "true")
             team.create(queue + "/inbox/t-", b'{"argv":["true"],"queue":"sales"}', sequence=True)
             team.create(queue + "/requests/" + held.partition(".")[2], b'{"end":"cancelled"}')
-            cluster.wait(lambda: cluster.ended("render") == 1 and not cluster.children(queue + "/requests"), 30, "both are handled")
+            cluster.wait(
+                lambda: cluster.ended("render") == 1 and not cluster.children(queue + "/requests"),
+                30,
+                "both are handled",
+            )
             self.assertEqual((cluster.ended("sales"), len(cluster.live("sales"))), (0, 1))
             roll, only_team = team.transaction(), [ACL(31, Id("auth", ""))]
             roll.set_data(queue + "/tasks/0", b"")
@@ -651,8 +817,10 @@ class Teams(TeamCase):
             self.assertNotIn("quarantined", dispatcher.log())
             for queue in "render", "sales":
                 names = cluster.children("%s/queues/%s/tasks/0" % (self.root, queue))
-                self.assertCountEqual(re.findall(r"\.(on|drain)\.(\S+)", " ".join(names)),
-                                      [("on", queue + "-host"), ("drain", queue + "-tag")])
+                self.assertCountEqual(
+                    re.findall(r"\.(on|drain)\.(\S+)", " ".join(names)),
+                    [("on", queue + "-host"), ("drain", queue + "-tag")],
+                )
 
     def test_job_record_names_another_job(self):
         with self.begin() as cluster:
@@ -675,8 +843,11 @@ class Teams(TeamCase):
             team, token, twin = self.connect("render"), job.split(".")[2], job.replace("sales", "render")
             for name in token, token + "_0", token + "_1":
                 result = cluster.record("%s/queues/sales/done/0/%s" % (self.root, name))
-                team.create("%s/queues/render/done/0/%s" % (self.root, name),
-                            json.dumps({**result, "id": "render.0." + name}).encode(), acl=READABLE)
+                team.create(
+                    "%s/queues/render/done/0/%s" % (self.root, name),
+                    json.dumps({**result, "id": "render.0." + name}).encode(),
+                    acl=READABLE,
+                )
             for arguments in ("status", "--all", "--members"), ("wait", job + "[0]", twin + "[0]"):
                 with self.subTest(arguments[0]):
                     output = self.run_with(None, *arguments, "--json").stdout
@@ -697,8 +868,12 @@ class Teams(TeamCase):
             def view(key, method):
                 return json.dumps(web("POST", "/v1/" + method, {}, token="digest:" + self.secret(key)).json)
 
-            for method, text in (("cluster.overview", '"running": [{"id": "sales.'), ("cluster.overview", "sales"),
-                                 ("cluster.history", "sales"), ("worker.list", "sales.0.")):
+            for method, text in (
+                ("cluster.overview", '"running": [{"id": "sales.'),
+                ("cluster.overview", "sales"),
+                ("cluster.history", "sales"),
+                ("worker.list", "sales.0."),
+            ):
                 for key in "sales", "read", "admin":
                     cluster.wait(lambda: text in view(key, method), 120, "%s shows %s to %s" % (method, text, key))
                 self.assertNotIn(text, view("render", method))
@@ -706,17 +881,36 @@ class Teams(TeamCase):
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")
-        planted = ["done/0/{token}", "done/{n}", "retry/{n}", "tasks/0/" + task, "tasks/{n}", "inbox/{token}",
-                   "classes/{n:016x}", "requests/{token}", "jobs/{token}", "keys/{n:02x}", "schedules/{token}"]
-        methods = [("failure.list", {}), ("task.list", {"scope": "all"}), ("task.list", {"scope": "recent", "summary": True}),
-                   ("cluster.overview", {}), ("cluster.history", {}), ("queue.list", {}), ("schedule.list", {}),
-                   ("worker.list", {}), ("limit.list", {})]
+        planted = [
+            "done/0/{token}",
+            "done/{n}",
+            "retry/{n}",
+            "tasks/0/" + task,
+            "tasks/{n}",
+            "inbox/{token}",
+            "classes/{n:016x}",
+            "requests/{token}",
+            "jobs/{token}",
+            "keys/{n:02x}",
+            "schedules/{token}",
+        ]
+        methods = [
+            ("failure.list", {}),
+            ("task.list", {"scope": "all"}),
+            ("task.list", {"scope": "recent", "summary": True}),
+            ("cluster.overview", {}),
+            ("cluster.history", {}),
+            ("queue.list", {}),
+            ("schedule.list", {}),
+            ("worker.list", {}),
+            ("limit.list", {}),
+        ]
         with self.begin() as cluster:
             self.start()
             failed = self.submit("sales", "sales", "--", "false")
             self.zkq("sales", "wait", failed, code=1)
             self.zkq("render", "run", "-Q", "render", "--", "true")
-            cluster.leader().terminate()    # it would remove some of the znodes
+            cluster.leader().terminate()  # it would remove some of the znodes
             team, queue = self.connect("render"), self.root + "/queues/render/"
             unreadable = [queue + path.format(token="u" * 12, n=7) for path in planted]
             for path in unreadable:
@@ -749,7 +943,9 @@ class Teams(TeamCase):
 
             dispatcher = cluster.dispatcher("d2")
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
-            with urllib.request.urlopen("http://%s/metrics" % re.search(r"HTTP at (\S+)", dispatcher.log())[1], timeout=60) as reply:
+            with urllib.request.urlopen(
+                "http://%s/metrics" % re.search(r"HTTP at (\S+)", dispatcher.log())[1], timeout=60
+            ) as reply:
                 self.assertEqual(reply.status, 200)
             dispatcher.terminate()
 
@@ -762,8 +958,10 @@ class Teams(TeamCase):
         """Its worker still deregisters in order after --then=exit, but only the key worker ends the drain."""
         with self.begin("render.worker") as cluster:
             cluster.dispatcher("d1")
-            workers = [cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key])
-                       for name, key in (("w1", "worker"), ("own", "render.worker"))]
+            workers = [
+                cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key])
+                for name, key in (("w1", "worker"), ("own", "render.worker"))
+            ]
             self.zkq(None, "worker", "drain", "--absent", "w1")
             self.assertRaises(NoAuthError, self.connect("render.worker").delete, self.root + "/drain/w1")
             for worker in workers:
@@ -783,8 +981,10 @@ class Teams(TeamCase):
             self.start()
             cluster.wait(lambda: cluster.children(self.root + "/roster") == ["w1"], 20, "the leader records w1")
             self.assertRaises(NoAuthError, self.connect("render.worker").delete, self.root + "/roster/w1")
-            workers = [cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key, "--idle-exit=3s"])
-                       for name, key in (("shared", "worker"), ("own", "render.worker"))]
+            workers = [
+                cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + key, "--idle-exit=3s"])
+                for name, key in (("shared", "worker"), ("own", "render.worker"))
+            ]
             for worker in workers:
                 worker.expected = True
             self.assertEqual([worker.process.wait(60) for worker in workers], [0, 0])
@@ -800,19 +1000,22 @@ class Teams(TeamCase):
             job = self.submit("render", "render", "--all-workers", "--drained", "--", "false")
             self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=1))
             self.assertEqual(cluster.children(self.root + "/drain"), ["own"])
-            self.zkq(None, "run", "--all-workers", "--drained", "--", "true")     # the queue default has no key
+            self.zkq(None, "run", "--all-workers", "--drained", "--", "true")  # the queue default has no key
             self.zkq("sales", "run", "-Q", "sales", "--", "true")
 
     def test_team_cannot_drain_through_a_forged_worker(self):
         """A drain applies to a name, so a team's worker with the name of a shared worker must not be drained."""
         with self.begin("render.worker") as cluster:
             self.start()
-            with self.stopped_worker():     # or it would restore its record at once
+            with self.stopped_worker():  # or it would restore its record at once
                 cluster.client.delete(self.root + "/workers/w1")
                 self.forge_worker("w1", claim=False, queue="render")
                 job = self.submit("render", "render", "--all-workers", "--drained", "--", "true")
-                cluster.wait(lambda: cluster.children(self.root + "/drain") or not cluster.live("render"), 20,
-                             "the leader has decided")
+                cluster.wait(
+                    lambda: cluster.children(self.root + "/drain") or not cluster.live("render"),
+                    20,
+                    "the leader has decided",
+                )
             self.assertEqual(cluster.children(self.root + "/drain"), [])
             self.assertIn("may not drain worker w1", self.zkq("render", "wait", job, code=125))
 
@@ -845,8 +1048,10 @@ class Teams(TeamCase):
                 self.zkq(None, "wait", failed, code=1)
             with running("render.worker", "render"):
                 task = submit("render", "render", "true")
-                done = conditions.with_short_timeout(lambda timeout: self.run_with("render", "wait", "--timeout=" + timeout, task),
-                                                     lambda done: done.returncode != 125)
+                done = conditions.with_short_timeout(
+                    lambda timeout: self.run_with("render", "wait", "--timeout=" + timeout, task),
+                    lambda done: done.returncode != 125,
+                )
                 self.assertEqual(done.returncode, 124, done.stderr)
             self.assertEqual(cluster.record(drain)["task"], failed + "_1")
 
@@ -858,7 +1063,9 @@ class Teams(TeamCase):
         with self.begin_with_short_sessions() as cluster:
             for name in "render", "admin":
                 shutil.copy(self.keys + name, self.keys + "copy.old")
-                web, stale = (Web(cluster, "--allow-actions", "--auth-file=" + self.keys + file) for file in (name, "copy.old"))
+                web, stale = (
+                    Web(cluster, "--allow-actions", "--auth-file=" + self.keys + file) for file in (name, "copy.old")
+                )
                 console = web.sign_in()
                 for server in web, stale:
                     server("POST", path, task, 201)
@@ -886,8 +1093,11 @@ class Teams(TeamCase):
             other = Events(web, ("task.list", {}), token="digest:" + self.secret("sales"))
             poll = web.send("GET", "/v1/tasks/%s?wait=1h" % task, token=token)
             # The second watch ends at once, which leaves its stream without a call.
-            streams = [Events(web, watch, **credential) for watch in (("task.list", {}), ("task.output", {"id": task}))
-                       for credential in ({"token": token}, web.sign_in())]
+            streams = [
+                Events(web, watch, **credential)
+                for watch in (("task.list", {}), ("task.output", {"id": task}))
+                for credential in ({"token": token}, web.sign_in())
+            ]
             self.zkq(None, "admin", "key", "render.read", "--remove")
             for events in streams:
                 with contextlib.closing(events), self.assertRaises(ConnectionResetError):
@@ -900,10 +1110,12 @@ class Teams(TeamCase):
 
     def test_team_cannot_exhaust_the_web_server(self):
         with self.begin("render.read") as cluster:
-            tokens = ["digest:%s digest:x:%d" % (self.secret(name), n) for name in ("render", "render.read") for n in range(2)]
+            tokens = [
+                "digest:%s digest:x:%d" % (self.secret(name), n) for name in ("render", "render.read") for n in range(2)
+            ]
             for limit in "--max-sessions=4", "--max-viewers=4", "--max-connections=8":
                 web = Web(cluster, limit)
-                for token in tokens:    # idle sessions must not extend the share
+                for token in tokens:  # idle sessions must not extend the share
                     web("GET", "/v1/queues/render", token=token)
                 streams = [Events(web, ("task.list", {}), token=token) for token in tokens[:3]]
                 with contextlib.closing(web.send("GET", "/v1/events", token=tokens[3])) as connection:
@@ -915,7 +1127,10 @@ class Teams(TeamCase):
     def test_team_cannot_take_all_downloads(self):
         with self.begin() as cluster, contextlib.ExitStack() as connections:
             self.start()
-            ended = {queue: self.submit(queue, queue, "--return=out", "--shell", "seq 10000 | tee out") for queue in ("render", "sales")}
+            ended = {
+                queue: self.submit(queue, queue, "--return=out", "--shell", "seq 10000 | tee out")
+                for queue in ("render", "sales")
+            }
             self.zkq(None, "wait", *ended.values())
             running = self.submit("render", "render", "--", "sleep", "600")
             cluster.wait(lambda: self.fetch_output("render", running) == 200, 60, "the task runs")
@@ -924,7 +1139,7 @@ class Teams(TeamCase):
                 connections.enter_context(pinned.get(record, "/log/%s/1/stdout?follow=1" % running))
             self.assertEqual(len(self.zkq("sales", "logs", ended["sales"]).split()), 10000)
             commands = ("get", ended["render"]), ("logs", ended["render"]), ("logs", running)
-            with concurrent.futures.ThreadPoolExecutor() as pool:       # each keeps trying for some seconds
+            with concurrent.futures.ThreadPoolExecutor() as pool:  # each keeps trying for some seconds
                 for done in pool.map(lambda arguments: self.run_with("render", *arguments), commands):
                     self.assertIn("too many downloads", done.stderr)
             self.zkq("render", "cancel", running)
@@ -939,7 +1154,11 @@ class Teams(TeamCase):
 
     def test_planted_znodes_do_not_block_revocation(self):
         with self.begin_with_short_sessions("render.worker"):
-            planted = {"/assign/x.abcd1234": "worker", "/workers/x": "render.worker", "/queues/render/keys/87": "render"}
+            planted = {
+                "/assign/x.abcd1234": "worker",
+                "/workers/x": "render.worker",
+                "/queues/render/keys/87": "render",
+            }
             for path, key in planted.items():
                 client = self.connect(key)
                 for name in path, path + "/child":
@@ -948,7 +1167,9 @@ class Teams(TeamCase):
                 thief = self.connect(name)
                 if name != "render.worker":
                     self.zkq(None, "admin", "key", name, "--new")
-                done = self.run_with(None, "admin", "key", name, "--remove" if name == "render.worker" else "--revoke-old")
+                done = self.run_with(
+                    None, "admin", "key", name, "--remove" if name == "render.worker" else "--revoke-old"
+                )
                 # The old key of render keeps a znode in its own queue, so that revocation is incomplete.
                 self.assertEqual(done.returncode, int(name == "render"), name + done.stdout + done.stderr)
                 self.assertRegex(done.stdout + done.stderr, "assign/x.abcd1234: warning: .*deleteall")
@@ -998,7 +1219,7 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "key", "read", "--remove")
             self.assert_acls_follow_table()
 
-            attacker.create(tokens + "fake", ephemeral=True)    # looks like the token of a worker that hangs
+            attacker.create(tokens + "fake", ephemeral=True)  # looks like the token of a worker that hangs
             self.zkq(None, "admin", "key", "worker", "--new")
             revoke = "admin", "key", "worker", "--revoke-old"
             self.assertRegex(self.zkq(None, *revoke, code=1), "logkeys/fake: .* queue render.*--force")
@@ -1035,13 +1256,15 @@ class Teams(TeamCase):
             self.assertRaises(NoAuthError, reader.get, self.root + "/queues/sales")
             self.zkq(None, "admin", "key", "--new")
             warning = "jobs/%s: warning: .* queue render" % TOKEN
-            self.cluster.wait(lambda: re.search(warning, self.run_with(None, "admin", "key", "--new").stderr), 120, "a warning")
-            self.zkq(None, "admin", "key", "render", "--remove")    # as the warning advises
+            self.cluster.wait(
+                lambda: re.search(warning, self.run_with(None, "admin", "key", "--new").stderr), 120, "a warning"
+            )
+            self.zkq(None, "admin", "key", "render", "--remove")  # as the warning advises
             self.assert_acls_follow_table()
 
     def test_one_change_of_a_key_file_at_a_time(self):
         with self.begin() as cluster:
-            for path in self.keys, self.keys + "sales":     # their readers must not be able to block a change
+            for path in self.keys, self.keys + "sales":  # their readers must not be able to block a change
                 descriptor = os.open(path, os.O_RDONLY)
                 self.addCleanup(os.close, descriptor)
                 fcntl.flock(descriptor, fcntl.LOCK_EX)
@@ -1049,7 +1272,9 @@ class Teams(TeamCase):
             token = cluster.client.create(self.root + "/queues/sales/logkeys/w1", ephemeral=True)
             command = ["admin", "key", "sales", "--new"]
             with subprocess.Popen(cluster.program("zkq") + command, env=cluster.environment) as first:
-                cluster.wait(lambda: cluster.client.get(self.root)[0].count(b'"sales:') == 2, 30, "the new key is listed")
+                cluster.wait(
+                    lambda: cluster.client.get(self.root)[0].count(b'"sales:') == 2, 30, "the new key is listed"
+                )
                 self.assertIn("another command is changing this key", self.zkq(None, *command, code=75))
                 self.assertEqual(stat.S_IMODE(os.stat(self.keys + "sales.lock").st_mode), 0o600)
                 first.kill()
@@ -1058,16 +1283,22 @@ class Teams(TeamCase):
             self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "read", "render", "sales", "store", "worker"])
 
     def test_directories_of_keys_and_exports_are_synced(self):
-        if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
+        if (
+            not shutil.which("strace")
+            or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode
+        ):
             self.skipTest("needs strace")
         with self.begin() as cluster:
             folder = os.path.realpath(cluster.folder)
-            for words, directories in ((["key", "render.read", "--new", "--file=%s/new/read" % folder], [folder, folder + "/new"]),
-                                       (["export", "--file=%s/new/backup" % folder], [folder + "/new"]),
-                                       (["export", "--file=backup"], [folder])):
+            for words, directories in (
+                (["key", "render.read", "--new", "--file=%s/new/read" % folder], [folder, folder + "/new"]),
+                (["export", "--file=%s/new/backup" % folder], [folder + "/new"]),
+                (["export", "--file=backup"], [folder]),
+            ):
                 command = ["strace", "-y", "-e", "trace=fsync", *cluster.program("zkq"), "admin", *words]
-                trace = subprocess.run(command, env=cluster.environment, cwd=folder, capture_output=True, text=True,
-                                       check=False).stderr
+                trace = subprocess.run(
+                    command, env=cluster.environment, cwd=folder, capture_output=True, text=True, check=False
+                ).stderr
                 for directory in directories:
                     self.assertIn("<%s>)" % directory, trace)
 
@@ -1075,7 +1306,9 @@ class Teams(TeamCase):
         with self.begin() as cluster:
             for name in "sales", "admin":
                 for unfinished in False, True:
-                    self.assertEqual("zkq admin key %s --revoke-old" % name in cluster.zkq("doctor", "-v").stdout, unfinished)
+                    self.assertEqual(
+                        "zkq admin key %s --revoke-old" % name in cluster.zkq("doctor", "-v").stdout, unfinished
+                    )
                     done = self.run_with(None, "admin", "key", name, "--new")
                     self.assertEqual((done.returncode, "no new key was created" in done.stderr), (0, unfinished))
 
@@ -1089,7 +1322,14 @@ class Teams(TeamCase):
 
     def test_key_is_replaced_under_a_running_command(self):
         with self.begin_with_short_sessions() as cluster:
-            command = cluster.program("zkq") + ["submit", "--wait", "-Q", "sales", "--auth-file=" + self.keys + "sales", "true"]
+            command = cluster.program("zkq") + [
+                "submit",
+                "--wait",
+                "-Q",
+                "sales",
+                "--auth-file=" + self.keys + "sales",
+                "true",
+            ]
             with subprocess.Popen(command, env=cluster.environment, stderr=subprocess.PIPE, text=True) as waiting:
                 cluster.wait(lambda: cluster.children(self.root + "/queues/sales/tasks/0"), 30, "the task is submitted")
                 for step in "--new", "--revoke-old":
@@ -1127,22 +1367,32 @@ class Teams(TeamCase):
             self.assertCountEqual(listed(), [task, other])
             for path in "/queues/sales/tasks", "/queues/sales":
                 cluster.client.set_acls(self.root + path, [ACL(31, Id("digest", "other:x"))])
-            cluster.wait(lambda: listed() == [other], 60, "the cached task is dropped, and the other queue is still listed")
+            cluster.wait(
+                lambda: listed() == [other], 60, "the cached task is dropped, and the other queue is still listed"
+            )
 
     @contextlib.contextmanager
     def removing(self, key, *arguments):
         """Starts a command that removes a key, and yields its process once the root no longer lists that key."""
-        with subprocess.Popen(self.cluster.program("zkq") + list(arguments), env=self.cluster.environment, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
-            self.cluster.wait(lambda: '"%s:' % key not in self.cluster.client.get(self.root)[0].decode(), 30, key + " is unlisted")
+        with subprocess.Popen(
+            self.cluster.program("zkq") + list(arguments),
+            env=self.cluster.environment,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        ) as process:
+            self.cluster.wait(
+                lambda: '"%s:' % key not in self.cluster.client.get(self.root)[0].decode(), 30, key + " is unlisted"
+            )
             yield process
 
     def test_concurrent_key_changes(self):
         with self.begin_with_short_sessions("render.read") as cluster:
             cluster.dispatcher("d1")
             old = [self.connect(key) for key in ("render", "render.read", "sales")]
-            with self.removing("sales", "admin", "key", "sales", "--remove") as first, \
-                    self.removing("render", "queue", "remove", "render") as second:
+            with self.removing("sales", "admin", "key", "sales", "--remove") as first, self.removing(
+                "render", "queue", "remove", "render"
+            ) as second:
                 self.zkq(None, "queue", "create", "more", "--unix-group", GROUP)
                 for process in first, second:
                     output = process.communicate(timeout=60)[0]
@@ -1160,17 +1410,20 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             queues = self.root + "/queues"
             old_acl = cluster.client.get_acls(queues)[0]
-            for key, command in ("sales", ("admin", "key", "sales", "--remove")), ("render", ("queue", "remove", "render")):
+            for key, command in ("sales", ("admin", "key", "sales", "--remove")), (
+                "render",
+                ("queue", "remove", "render"),
+            ):
                 with self.removing(key, *command) as process:
                     process.kill()
-                cluster.client.set_acls(queues, old_acl)    # as if the sweep had not reached this znode
+                cluster.client.set_acls(queues, old_acl)  # as if the sweep had not reached this znode
                 self.assertIn(self.keys + key + " grants no access", self.zkq(None, *command, code=1))
                 self.assert_acls_follow_table()
             self.assertNotIn("render", cluster.client.get(self.root)[0].decode())
 
             for key in "render", "render.read", "render.worker":
                 os.remove(self.keys + key)
-            cluster.client.set_acls(queues, old_acl)        # on a machine without the key files
+            cluster.client.set_acls(queues, old_acl)  # on a machine without the key files
             self.zkq(None, "queue", "remove", "render", code=1)
             self.assert_acls_follow_table()
             # The names of these queues are those of unrelated keys.
@@ -1190,7 +1443,7 @@ class Teams(TeamCase):
     def test_key_files_of_another_tree_are_kept(self):
         with self.begin_with_short_sessions() as cluster:
             other = "--root=/other"
-            self.zkq(None, "admin", "init", other)      # this tree gets the keys that exist now
+            self.zkq(None, "admin", "init", other)  # this tree gets the keys that exist now
             self.zkq(None, "queue", "create", "more", "--unix-group", GROUP)
             files = sorted(os.listdir(self.keys))
             self.assertIn("another tree", self.zkq(None, "queue", "remove", "more", other, code=1))
@@ -1202,7 +1455,7 @@ class Teams(TeamCase):
             self.assertEqual((done.returncode, "another tree" in done.stderr), (0, True), done.stderr)
             self.assertEqual(sorted(os.listdir(self.keys)), files)
             self.zkq(None, "admin", "key", "more", "--new", other)
-            backup, = set(os.listdir(self.keys)) - set(files)
+            (backup,) = set(os.listdir(self.keys)) - set(files)
             self.zkq(backup, "status", "-Q", "more")
 
     def test_keys_left_by_a_deferred_deletion(self):
@@ -1213,10 +1466,14 @@ class Teams(TeamCase):
             cluster.dispatcher("d1")
             cluster.wait(lambda: not cluster.client.exists(queue), 30, "the queue is deleted")
             web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
-            reply = web("POST", "/v1/queue.create", {"queue": "render"}, status=409, token="digest:" + self.secret("admin"))
+            reply = web(
+                "POST", "/v1/queue.create", {"queue": "render"}, status=409, token="digest:" + self.secret("admin")
+            )
             self.assertIn("InUse", json.dumps(reply.json))
             self.refused("render", "admin", "queue", "create", "render")
-            self.assertIn("Key render.read grants no access", self.zkq(None, "queue", "create", "render", "--unix-group", GROUP))
+            self.assertIn(
+                "Key render.read grants no access", self.zkq(None, "queue", "create", "render", "--unix-group", GROUP)
+            )
             for client in old:
                 with self.assertRaises(NoAuthError):
                     client.get(queue)
@@ -1226,6 +1483,7 @@ class Teams(TeamCase):
 
     def test_stale_key_files_revive_no_key(self):
         """Keys were revoked on another machine, so the files on this one still contain them."""
+
         def listed(root):
             items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=" + root))["items"]
             return sorted(item["name"] for item in items)
@@ -1257,7 +1515,9 @@ class Teams(TeamCase):
             export = self.zkq(None, "admin", "export")
             os.rename(self.keys + "sales", cluster.folder + "/sales")
             for command in "import", "secure":
-                self.assertIn("locked out: sales", self.zkq(None, "admin", command, "--root=/copy", text=export, code=78))
+                self.assertIn(
+                    "locked out: sales", self.zkq(None, "admin", command, "--root=/copy", text=export, code=78)
+                )
             os.rename(cluster.folder + "/sales", self.keys + "sales")
             self.zkq(None, "admin", "secure", "--root=/copy")
             self.zkq("sales", "list", "--root=/copy")

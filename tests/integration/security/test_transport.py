@@ -16,7 +16,7 @@ from harness.storeclient import Client
 from harness.stories import Cluster
 from harness.zkserver import free_port
 
-LINES = "".join("%d\n" % number for number in range(1, 5001))      # more than a result holds
+LINES = "".join("%d\n" % number for number in range(1, 5001))  # more than a result holds
 
 
 class Stranger(socketserver.BaseRequestHandler):
@@ -37,10 +37,12 @@ class Stranger(socketserver.BaseRequestHandler):
 def take_port(cluster, address, with_tls):
     host, port = address.split(":")
     with socketserver.TCPServer((host, int(port)), Stranger, bind_and_activate=False) as server:
+
         def bind():
             with contextlib.suppress(OSError):
                 server.server_bind()
                 return True
+
         server.allow_reuse_address, server.connections, server.received = True, 0, b""
         server.context = pinned.create_server_context(cluster.folder)[0] if with_tls else None
         cluster.wait(bind, 60, "the port is free")
@@ -61,7 +63,9 @@ def run_task(cluster):
 
 
 def await_upload(cluster, task):
-    cluster.wait(lambda: any(task.split(".")[2] + "/1/manifest" in name for name in cluster.objects.names()), 60, "the upload")
+    cluster.wait(
+        lambda: any(task.split(".")[2] + "/1/manifest" in name for name in cluster.objects.names()), 60, "the upload"
+    )
 
 
 class Transport(unittest.TestCase):
@@ -90,11 +94,13 @@ class Transport(unittest.TestCase):
             record = cluster.record(path)
             worker.terminate()
             cluster.wait(lambda: not cluster.client.exists(path), 60, "the token is withdrawn")
-            cluster.client.create(path, json.dumps(record).encode(), ephemeral=True)        # as after a crash
+            cluster.client.create(path, json.dumps(record).encode(), ephemeral=True)  # as after a crash
             with take_port(cluster, record["log"], True) as stranger:
                 done = cluster.zkq("logs", task)
                 for message in done.stderr, cluster.zkq("get", task).stderr:
-                    self.assertIn(record["log"] + ": the server on this port does not have the announced TLS key", message)
+                    self.assertIn(
+                        record["log"] + ": the server on this port does not have the announced TLS key", message
+                    )
             self.assertEqual((stranger.connections > 0, stranger.received), (True, b""))
             self.assertTrue(done.returncode != 0 and LINES.endswith(done.stdout), done)
 
@@ -119,7 +125,7 @@ class Transport(unittest.TestCase):
             self.assertEqual(sorted(item["check"] for item in findings(cluster, "PortMoved")), ["output", "store"])
             await_upload(cluster, task)
             for address, token in (record["log"], record["token"]), (client.record["address"], client.record["token"]):
-                for path in "/livez", "/readyz", "/metrics":        # readiness is reported periodically
+                for path in "/livez", "/readyz", "/metrics":  # readiness is reported periodically
                     cluster.wait(lambda: daemonhttp.ask(address, path)[0] == 200, 60, path + " without TLS")
                 for path in "/", "/log/%s/1/stdout" % task, client.path(b""):
                     with socket.create_connection(tuple(address.split(":")), 60) as peer:
@@ -132,7 +138,9 @@ class Transport(unittest.TestCase):
         with Cluster() as cluster, Forwarder(("127.0.0.1", port)) as proxy:
             cluster.dispatcher("d1")
             worker = cluster.worker("w1")
-            cluster.ready().store(twin=False, extra=["--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint])
+            cluster.ready().store(
+                twin=False, extra=["--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint]
+            )
             connections, pass_on = set(), proxy.pass_on
             proxy.pass_on = lambda pair, *rest: connections.add(pair) or pass_on(pair, *rest)
             with open(cluster.folder + "/large", "wb") as file:
@@ -140,7 +148,7 @@ class Transport(unittest.TestCase):
             cluster.submit("--hold", "--send=large", "--", "true")
             self.assertEqual(len(connections), 1)
 
-            task, = cluster.submit("--wait", "--", "echo", "short")
+            (task,) = cluster.submit("--wait", "--", "echo", "short")
             cluster.environment["LD_DEBUG"] = "files"
             done = cluster.zkq("logs", "--follow", task)
             del cluster.environment["LD_DEBUG"]

@@ -103,11 +103,19 @@ class Trust(unittest.TestCase):
             os.chmod(key, 0)
             # Without these capabilities, root cannot read the key either.
             prefix = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
-            if subprocess.run(prefix + cluster.program("zkq") + ["--version"], capture_output=True, check=False).returncode:
+            if subprocess.run(
+                prefix + cluster.program("zkq") + ["--version"], capture_output=True, check=False
+            ).returncode:
                 self.skipTest("cannot run the programs without root's capabilities")
             for program in "zkq-dispatcher", "zkq-worker":
-                done = subprocess.run(prefix + cluster.program(program), env=cluster.environment, capture_output=True,
-                                      text=True, timeout=60, check=False)
+                done = subprocess.run(
+                    prefix + cluster.program(program),
+                    env=cluster.environment,
+                    capture_output=True,
+                    text=True,
+                    timeout=60,
+                    check=False,
+                )
                 self.assertEqual(done.returncode, 78, done.stderr)
                 self.assertIn("cannot read the access key: " + key, done.stderr)
 
@@ -125,7 +133,9 @@ class Trust(unittest.TestCase):
             self.assertIn("can change this schedule", cluster.zkq("doctor", "--dry-run").stdout)
             cluster.client.set(path, schedule("injected"))
             leader = cluster.dispatcher("d2")
-            cluster.wait(lambda: "schedule left cannot create tasks: ignored" in leader.log(), 30, "the leader ignores it")
+            cluster.wait(
+                lambda: "schedule left cannot create tasks: ignored" in leader.log(), 30, "the leader ignores it"
+            )
 
     def test_znodes_created_without_an_acl(self):
         with Cluster() as cluster:
@@ -152,9 +162,12 @@ class Trust(unittest.TestCase):
             other.create(ROOT + "/queues/loose/inbox/t-", b'{"argv":["true"]}', OPEN_ACL_UNSAFE, makepath=True)
 
             leader = cluster.dispatcher("d1")
-            for text in ("schedule changed cannot create tasks: ignored", "schedule disguised cannot create tasks: ignored",
-                         "request %s cannot be read: ignored" % held.partition(".")[2],
-                         "queue loose: its record cannot be read: ignored"):
+            for text in (
+                "schedule changed cannot create tasks: ignored",
+                "schedule disguised cannot create tasks: ignored",
+                "request %s cannot be read: ignored" % held.partition(".")[2],
+                "queue loose: its record cannot be read: ignored",
+            ):
                 cluster.wait(lambda text=text: text in leader.log(), 30, text)
             for name in ("unchanged", "closed"):
                 cluster.wait(lambda name=name: cluster.record(QUEUE + "/cursors/" + name), 30, name + " is used")
@@ -182,8 +195,11 @@ class Trust(unittest.TestCase):
 
     @stories.slow
     def test_ensemble_that_requires_sasl(self):
-        properties = ["-Dzookeeper.enforce.auth.enabled=true", "-Dzookeeper.enforce.auth.schemes=sasl",
-                      "-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"]
+        properties = [
+            "-Dzookeeper.enforce.auth.enabled=true",
+            "-Dzookeeper.enforce.auth.schemes=sasl",
+            "-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+        ]
         with zkserver.Ensemble(properties=properties) as ensemble, Cluster() as cluster:
             cluster.environment["ZKQ_ZK"] = ensemble.connect_string
             cluster.dispatcher("d1", hosts=ensemble.connect_string)
@@ -198,4 +214,6 @@ class Trust(unittest.TestCase):
     @stories.slow
     def test_quorum_ports(self):
         with Cluster(3) as cluster:
-            self.assertRegex(cluster.zkq("doctor", "-v").stdout, r"quorum ports: .* join the ensemble at 127\.0\.0\.\d:\d+")
+            self.assertRegex(
+                cluster.zkq("doctor", "-v").stdout, r"quorum ports: .* join the ensemble at 127\.0\.0\.\d:\d+"
+            )

@@ -19,15 +19,28 @@ import unittest.mock
 import zlib
 
 if __name__ == "__main__":
-    sys.path[0] = os.path.dirname(sys.path[0])      # the imports below start at tests/integration
+    sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from faults import arena, jobcheck, runcheck, timingcheck
 from harness import SOURCE, placementcheck, stories
-from selftest.log_checkers import (CLASS, DISPATCHER, FOLDER, LEADER, Q, WORKER, History, change, check, claim_path,
-                                   create, delete, task_name)
+from selftest.log_checkers import (
+    CLASS,
+    DISPATCHER,
+    FOLDER,
+    LEADER,
+    Q,
+    WORKER,
+    History,
+    change,
+    check,
+    claim_path,
+    create,
+    delete,
+    task_name,
+)
 
 A, B, ID_A, ID_B = "aaaaaaaaaaaa", "bbbbbbbbbbbb", "default.0.aaaaaaaaaaaa", "default.0.bbbbbbbbbbbb"
-SECOND = 10 ** 9
+SECOND = 10**9
 
 
 def load_runner():
@@ -46,7 +59,17 @@ class Bench:
         self.log.assign(1, A)
 
     def say(self, op, event, n, **more):
-        self.client.append({"boottime": int(more.pop("at", 0) * SECOND), "walltime": 2 * SECOND, "who": "s1", "op": op, "type": event, "n": n, **more})
+        self.client.append(
+            {
+                "boottime": int(more.pop("at", 0) * SECOND),
+                "walltime": 2 * SECOND,
+                "who": "s1",
+                "op": op,
+                "type": event,
+                "n": n,
+                **more,
+            }
+        )
 
     def submit(self, token, name, n, seq=0, answer="ok", in_tree=True, **more):
         self.say("submit", "invoke", n, door="single", tasks=[{"name": name, "noop": False, "exit": 3, **more}])
@@ -56,9 +79,16 @@ class Bench:
             self.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(token, seq)), payload))
 
     def finish(self, state="failed", code=3, fence=1, token=A):
-        self.log.do(WORKER, check("/zkq/assign/w1.aaaaaaaa/live-1"), *[delete(path) for path in self.claims()],
-                    delete("%s/tasks/0/%s" % (Q, task_name(token))), create("%s/done/0/%s" % (Q, token), json.dumps(
-                        {"v": 1, "state": state, "exit": code, "fence": "%032x" % fence}).encode()))
+        self.log.do(
+            WORKER,
+            check("/zkq/assign/w1.aaaaaaaa/live-1"),
+            *[delete(path) for path in self.claims()],
+            delete("%s/tasks/0/%s" % (Q, task_name(token))),
+            create(
+                "%s/done/0/%s" % (Q, token),
+                json.dumps({"v": 1, "state": state, "exit": code, "fence": "%032x" % fence}).encode(),
+            ),
+        )
 
     def claims(self):
         made = [op.path for record in self.log.records for op in record.ops if op.kind == 1 and ":default:" in op.path]
@@ -74,24 +104,36 @@ class TimingTest(unittest.TestCase):
     def task(one, claimed=None, ended=None, state="done", created=0, **payload):
         """Times are seconds since 1970, and zxids, too."""
         claim = claimed and types.SimpleNamespace(zxid=claimed, wall_ms=1000 * claimed)
-        return timingcheck.Task(one, payload, 1000 * created, claim, ended and timingcheck.End(state, ended, 1000 * ended))
+        return timingcheck.Task(
+            one, payload, 1000 * created, claim, ended and timingcheck.End(state, ended, 1000 * ended)
+        )
 
     def test_each_rule(self):
         task, at = self.task, "1970-01-01T00:00:%02dZ"
         first, each = task("a", 1, 5), timingcheck.EVERY_SECOND
         nightly = task("a", 1, 5, created=1, schedule="s", scheduled_time=at % 1)
         for word, tasks in (
-                ("", [first, task("b", 6, 7, after=["a"], start_at=at % 6), task("c", None, 6, "skipped", after_fail=["a"])]),
-                ("", [nightly, task("b", 6, 7, created=3, schedule="s", scheduled_time=at % 3)]),
-                ("early", [task("a", 1, 2, start_at=at % 2)]),
-                ("early", [task("a", None, 2, "expired", start_by=at % 3)]),
-                ("after", [first, task("b", 4, 7, after_any=["a"])]),
-                ("after", [first, task("b", 6, 7, after_fail=["a"])]),
-                ("after", [first, task("b", None, 7, "skipped", after=["a"])]),
-                ("schedule", [task("a", created=1, schedule="s", scheduled_time=at % 2)]),
-                ("schedule", [nightly, task("b", created=1, schedule="s", scheduled_time=at % 1)]),
-                ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", scheduled_time=at % 3)]),
-                ("schedule", [task(one, created=9, schedule=each, scheduled_time=at % second) for one, second in (("a", 1), ("b", 3))])):
+            (
+                "",
+                [first, task("b", 6, 7, after=["a"], start_at=at % 6), task("c", None, 6, "skipped", after_fail=["a"])],
+            ),
+            ("", [nightly, task("b", 6, 7, created=3, schedule="s", scheduled_time=at % 3)]),
+            ("early", [task("a", 1, 2, start_at=at % 2)]),
+            ("early", [task("a", None, 2, "expired", start_by=at % 3)]),
+            ("after", [first, task("b", 4, 7, after_any=["a"])]),
+            ("after", [first, task("b", 6, 7, after_fail=["a"])]),
+            ("after", [first, task("b", None, 7, "skipped", after=["a"])]),
+            ("schedule", [task("a", created=1, schedule="s", scheduled_time=at % 2)]),
+            ("schedule", [nightly, task("b", created=1, schedule="s", scheduled_time=at % 1)]),
+            ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", scheduled_time=at % 3)]),
+            (
+                "schedule",
+                [
+                    task(one, created=9, schedule=each, scheduled_time=at % second)
+                    for one, second in (("a", 1), ("b", 3))
+                ],
+            ),
+        ):
             wrong = timingcheck.judge({one.id: one for one in tasks})
             self.assertEqual([text.partition(":")[0] for text in wrong], word.split(), (tasks, wrong))
 
@@ -100,25 +142,30 @@ class JobTest(unittest.TestCase):
     @staticmethod
     def job(*members, state=None, limit=0, **asked):
         """Each member is (zxid of its claim or None, zxid of its end, state)."""
-        made = {number: jobcheck.Member([(claimed, ended)] if claimed else [], timingcheck.End(outcome, ended, 0))
-                for number, (claimed, ended, outcome) in enumerate(members, 1)}
-        return jobcheck.Job("j", {"size": len(members), **asked}, state and timingcheck.End(state, 20, 0), made, [limit], False)
+        made = {
+            number: jobcheck.Member([(claimed, ended)] if claimed else [], timingcheck.End(outcome, ended, 0))
+            for number, (claimed, ended, outcome) in enumerate(members, 1)
+        }
+        return jobcheck.Job(
+            "j", {"size": len(members), **asked}, state and timingcheck.End(state, 20, 0), made, [limit], False
+        )
 
     def test_each_rule(self):
         job, done, failed, second, beside = self.job, (2, 4, "done"), (2, 4, "failed"), (5, 6, "done"), (3, 6, "done")
         skipped = (None, 5, "skipped")
         for word, one in (
-                ("", job(done, second, limit=1, needs={"2": [1]}, state="done")),
-                ("", job(failed, skipped, (6, 7, "done"), limit=1, max_fails=0, final=3)),
-                ("", job(failed, skipped, needs={"2": [1]})),
-                ("job", job(done, size=2)),
-                ("limit", job(done, beside, limit=1)),
-                ("limit", job(failed, second, limit=1, max_fails=0)),
-                ("order", job(failed, second, needs={"2": [1]})),
-                ("order", job(done, beside, needs_any={"2": [1]})),
-                ("order", job(done, beside, final=2)),
-                ("order", job(done, skipped, needs={"2": [1]})),
-                ("result", job(done, state="cancelled"))):
+            ("", job(done, second, limit=1, needs={"2": [1]}, state="done")),
+            ("", job(failed, skipped, (6, 7, "done"), limit=1, max_fails=0, final=3)),
+            ("", job(failed, skipped, needs={"2": [1]})),
+            ("job", job(done, size=2)),
+            ("limit", job(done, beside, limit=1)),
+            ("limit", job(failed, second, limit=1, max_fails=0)),
+            ("order", job(failed, second, needs={"2": [1]})),
+            ("order", job(done, beside, needs_any={"2": [1]})),
+            ("order", job(done, beside, final=2)),
+            ("order", job(done, skipped, needs={"2": [1]})),
+            ("result", job(done, state="cancelled")),
+        ):
             self.assertEqual([text.partition(":")[0] for text in jobcheck.judge(one)], word.split(), one)
 
 
@@ -167,8 +214,13 @@ class JudgeTest(unittest.TestCase):
     def test_retried_twice(self):
         self.bench.finish()
         for n, token in ((2, B), (3, "c" * 12)):
-            self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(token, n)), json.dumps(
-                {"name": "1-0", "retry_of": ID_A}).encode()))
+            self.bench.log.do(
+                300,
+                check(Q + "/tasks/0", 0),
+                create(
+                    "%s/tasks/0/%s" % (Q, task_name(token, n)), json.dumps({"name": "1-0", "retry_of": ID_A}).encode()
+                ),
+            )
         self.flagged("twice: %s was retried" % ID_A)
         self.bench.say("retry", "ok", 8, id=ID_A, ids=["default.0.dddddddddddd"])
         self.flagged("lost")
@@ -177,8 +229,14 @@ class JudgeTest(unittest.TestCase):
         self.bench.finish()
         retries = {"default.0." + "c" * 12: ID_A, "default.0." + "d" * 12: ID_B}
         for n, (one, original) in enumerate(retries.items(), 2):
-            self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(one[-12:], n)), json.dumps(
-                {"name": "1-0", "retry_of": original}).encode()))
+            self.bench.log.do(
+                300,
+                check(Q + "/tasks/0", 0),
+                create(
+                    "%s/tasks/0/%s" % (Q, task_name(one[-12:], n)),
+                    json.dumps({"name": "1-0", "retry_of": original}).encode(),
+                ),
+            )
         self.bench.say("retry", "ok", 8, id=ID_A, ids=list(retries))
         self.assertEqual([text for text in self.bench.judge().wrong if "retries" in text], [])
         self.bench.say("retry", "ok", 9, id=ID_A, ids=list(retries)[1:])
@@ -197,9 +255,17 @@ class JudgeTest(unittest.TestCase):
 
 class PlacesTest(unittest.TestCase):
     """Two tasks of one class are given to w1, which has 2 slots and a licence."""
+
     def flagged(self, word, request, until=2, **worker):
         log = History()
-        log.do(WORKER, change("/zkq/workers/w1", 1, json.dumps({"inc": "aaaaaaaa", "slots": 2, "resources": {"licence": 1}, **worker}).encode()))
+        log.do(
+            WORKER,
+            change(
+                "/zkq/workers/w1",
+                1,
+                json.dumps({"inc": "aaaaaaaa", "slots": 2, "resources": {"licence": 1}, **worker}).encode(),
+            ),
+        )
         log.do(300, create("%s/classes/%s" % (Q, CLASS), json.dumps(request).encode()))
         for n, token in enumerate((A, B)[:until]):
             log.submit(token, n)
@@ -228,7 +294,9 @@ class PlacesTest(unittest.TestCase):
             log.do(WORKER, check(FOLDER + "/live-1"), delete(both), create(one), create(two))
             log.do(WORKER, check(FOLDER + "/live-1"), delete(one), delete(tasks[0]))
             found = placementcheck.judge(log.records)
-            self.assertEqual((len(found.wrong), found.most["limit db"], found.named["default", "db"]), (count, 2, 1), found.wrong)
+            self.assertEqual(
+                (len(found.wrong), found.most["limit db"], found.named["default", "db"]), (count, 2, 1), found.wrong
+            )
 
     def test_resources(self):
         self.flagged("", {"resources": {"licence": 0.5}})
@@ -263,7 +331,7 @@ class LogWatchTest(unittest.TestCase):
                     file.write(b"ZKLG\0\0\0\2" + bytes(8) + b"".join(self.record(zxid) for zxid in zxids) + bytes(64))
             watch = arena.LogWatch(servers)
             watch.look()
-            with open(servers[1].data + "/log.1", "r+b") as file:   # the server cuts it off
+            with open(servers[1].data + "/log.1", "r+b") as file:  # the server cuts it off
                 file.truncate(16 + len(self.record(1)))
             self.assertEqual(watch.committed(), {1, 2})
             watch.forget()
@@ -315,9 +383,13 @@ class PlanTest(unittest.TestCase):
 
     def test_data_loss_by_servers(self):
         """The logs contain every committed transaction but the tree does not; the digests reveal the loss."""
+
         def whole_history(_):
             raise self.faults.txnlog.Damaged("no log is the whole history: " + "; ".join(why))
-        ensemble = types.SimpleNamespace(servers=[types.SimpleNamespace(data="")] * 3, watch=types.SimpleNamespace(committed=set))
+
+        ensemble = types.SimpleNamespace(
+            servers=[types.SimpleNamespace(data="")] * 3, watch=types.SimpleNamespace(committed=set)
+        )
         digest, hole = "zk1: the tree digest differs after 0x400000001", "zk2: a hole after 0x3"
         with unittest.mock.patch.object(self.faults.txnlog, "whole_history", whole_history):
             why = [digest, digest, hole]

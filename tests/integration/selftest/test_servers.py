@@ -52,7 +52,9 @@ class SharedServerTest(unittest.TestCase):
             own.stop()
             history = own.history()
             self.assertEqual([op.path for record in history for op in record.ops], ["", "/own-0", "/own-1", "/own-2"])
-            self.assertEqual((history[-1].session, sorted(history[-1].closed)), (session, ["/own-0", "/own-1", "/own-2"]))
+            self.assertEqual(
+                (history[-1].session, sorted(history[-1].closed)), (session, ["/own-0", "/own-1", "/own-2"])
+            )
             with own.ensemble.stable_logs() as directories:
                 logged = [record.zxid for record in txnlog.whole_history(directories) if record.applied]
             self.assertEqual(logged, [record.zxid for record in history])
@@ -68,7 +70,11 @@ class SharedServerTest(unittest.TestCase):
             client = KazooClient(hosts="%s:%d" % cluster.ensemble.address, timeout=40)
             client.start(120)
             self.addCleanup(client.stop)
-            for request, path in (client.get_children, "/"), (client.create, "/zkq"), (client.create, "/zookeeper/quota/zkq"):
+            for request, path in (
+                (client.get_children, "/"),
+                (client.create, "/zkq"),
+                (client.create, "/zookeeper/quota/zkq"),
+            ):
                 with self.assertRaises(stories.KazooException) as refused:
                     request(path)
                 self.assertEqual(type(refused.exception).__name__, "NoAuthError")
@@ -92,7 +98,7 @@ class ForwarderTest(unittest.TestCase):
                 with self.assertRaises(stories.KazooException):
                     client.create("/b", b"")
                 zkserver.wait_until(lambda: client.connected, 10, "back again")
-                self.assertIsNotNone(client.exists("/b"))   # done, though its reply was lost
+                self.assertIsNotNone(client.exists("/b"))  # done, though its reply was lost
                 forwarder.swallow()
                 before = forwarder.swallowed
                 pending = client.create_async("/c", b"")
@@ -105,6 +111,7 @@ class ForwarderTest(unittest.TestCase):
                         return client.connected and client.exists("/a")
                     except stories.KazooException:
                         return False
+
                 zkserver.wait_until(answers, 20, "back for the third time")
                 self.assertIsNone(client.exists("/c"))
                 client.stop()

@@ -21,14 +21,18 @@ SECRET, ABSENT = b"salaries", b"never stored"
 
 def connect(cluster, store, right="input", queue="default"):
     """Returns a client as soon as the store accepts the published token."""
+
     def accepted():
         client = Client(cluster, store, right, queue)
         return client.request("HEAD", client.path(ABSENT))[0] == 404 and client
+
     return cluster.wait(accepted, 60, "the token is accepted")
 
 
 def store_findings(cluster):
-    return {item["code"] for item in json.loads(cluster.zkq("doctor", "--json").stdout)["items"] if "Store" in item["code"]}
+    return {
+        item["code"] for item in json.loads(cluster.zkq("doctor", "--json").stdout)["items"] if "Store" in item["code"]
+    }
 
 
 def write_large_file(cluster):
@@ -50,12 +54,20 @@ class Isolation(TeamCase):
         with self.begin("sales.read", "sales.worker", "render.worker") as cluster:
             store = cluster.store()
             self.assertRegex(self.zkq(None, "admin", "key", "store"), "presented by [12] daemon")
-            for key, rights in {"sales": "input read", "sales.read": "read", "sales.worker": "output", "worker": "output",
-                                "render": "", "render.worker": "", "store": "", None: ""}.items():
+            for key, rights in {
+                "sales": "input read",
+                "sales.read": "read",
+                "sales.worker": "output",
+                "worker": "output",
+                "render": "",
+                "render.worker": "",
+                "store": "",
+                None: "",
+            }.items():
                 self.assertEqual(self.readable_tokens(key, "sales"), rights, key)
             sales = connect(cluster, store, queue="sales")
             self.assertEqual(sales.put(SECRET), 200)
-            stored, = cluster.objects.names()
+            (stored,) = cluster.objects.names()
             for right in "read", "input", "output":
                 render = connect(cluster, store, right, "render")
                 for method in "HEAD", "GET", "PUT":
@@ -100,6 +112,7 @@ class Isolation(TeamCase):
                 task = self.submit(None, "again", *options, "--", "seq", "10000")
                 self.zkq(None, "wait", task)
                 return task, cluster.wait(lambda: cluster.record("/zkq/queues/again/logkeys/w1"), 60, "the token")
+
             self.zkq(None, "queue", "create", "again")
             old, record = run_with_output("--send", write_large_file(cluster))
             self.assertEqual(self.request_output(record, old), 200)
@@ -123,7 +136,9 @@ class Isolation(TeamCase):
             self.assertEqual(len(self.zkq("again", "logs", new).split()), 10000)
             self.assertEqual(self.request_output(record, old), 404)
             for suffix in "", ".0", ".4294967296":
-                self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
+                self.assertEqual(
+                    self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401
+                )
 
     def test_revocation(self):
         with self.begin_with_short_sessions() as cluster:
@@ -135,7 +150,9 @@ class Isolation(TeamCase):
             self.assertEqual(thief.put(SECRET), 401)
 
             self.zkq(None, "admin", "key", "store", "--new")
-            self.assertIn("lock out store", self.zkq(None, "admin", "key", "store", "--revoke-old", "--timeout=3", code=75))
+            self.assertIn(
+                "lock out store", self.zkq(None, "admin", "key", "store", "--revoke-old", "--timeout=3", code=75)
+            )
             store.signal(signal.SIGHUP)
             self.zkq(None, "admin", "key", "store", "--revoke-old")
             store.signal(signal.SIGHUP)
@@ -161,7 +178,9 @@ class Isolation(TeamCase):
             old = connect(cluster, store)
             cluster.wait(lambda: connect(cluster, store).put(SECRET) == 200, 60, "the piece is stored")
             proxy.swallow()
-            cluster.wait(lambda: not cluster.children("/zkq/store") and old.put(SECRET) == 503, 60, "the session expires")
+            cluster.wait(
+                lambda: not cluster.children("/zkq/store") and old.put(SECRET) == 503, 60, "the session expires"
+            )
             proxy.forward()
             cluster.wait(lambda: connect(cluster, store).has(SECRET), 60, "the store is back")
             self.assertFalse(old.has(SECRET))
@@ -232,7 +251,9 @@ class Impostor(http.server.BaseHTTPRequestHandler):
             self.reply(status, b"the reason\n")
 
     def reply(self, status, body):
-        self.wfile.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body * (self.command != "HEAD")))
+        self.wfile.write(
+            b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body * (self.command != "HEAD"))
+        )
 
 
 class Failover(TeamCase):
@@ -250,7 +271,9 @@ class Failover(TeamCase):
         for path in "/zkq/store", "/zkq/queues/default/storekeys":
             self.cluster.client.set(path, b'{"id":"0123456789abcdef"}')
         record = {"address": "127.0.0.1:%d" % server.server_port, "token": "t", "pin": pin}
-        self.cluster.client.create("/zkq/queues/default/storekeys/%s.input" % name, json.dumps(record).encode(), ephemeral=True)
+        self.cluster.client.create(
+            "/zkq/queues/default/storekeys/%s.input" % name, json.dumps(record).encode(), ephemeral=True
+        )
         return server
 
     def send(self, code=0):

@@ -40,7 +40,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             del bucket.objects[self.path]
         elif method == "GET":
             first, last = map(int, self.headers["Range"].partition("=")[2].split("-"))
-            return 206, data[first:last + 1]
+            return 206, data[first : last + 1]
         return 200, data if method == "HEAD" else b""
 
     def do_GET(self):
@@ -58,7 +58,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Bucket(http.server.ThreadingHTTPServer):
     """requests has the methods of those for pieces. They fail with error, which is (status, code, message) or None."""
 
-    request_queue_size = 64     # each thread of the store has its own connection
+    request_queue_size = 64  # each thread of the store has its own connection
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -85,12 +85,13 @@ def started():
 class StoreBucket(unittest.TestCase):
     def test_an_unchanged_piece_costs_one_request(self):
         with started() as (cluster, bucket, client):
+
             def submit():
                 bucket.requests.clear()
                 cluster.submit("--hold", "--send=data", "true")
                 return bucket.requests
 
-            self.assertEqual(submit().count("PUT"), 2)      # the file and the manifest
+            self.assertEqual(submit().count("PUT"), 2)  # the file and the manifest
             # On a busy machine, a submission can take so long that it checks the pieces again.
             cluster.wait(lambda: submit() == ["HEAD"] * 2, 60, "one request for each piece")
             bucket.age_s = 3600
@@ -101,7 +102,7 @@ class StoreBucket(unittest.TestCase):
             self.assertEqual(client.request("PUT", client.path(b"x"), b"y")[0], 422)
             self.assertEqual((client.put(b"x"), bucket.requests), (200, ["HEAD", "PUT"]))
             self.assertEqual(client.put(b"x"), 200)
-            self.assertIn("COPY", bucket.requests)      # which postpones its deletion
+            self.assertIn("COPY", bucket.requests)  # which postpones its deletion
 
     def test_throttling_is_waited_out(self):
         with started() as (cluster, bucket, client), concurrent.futures.ThreadPoolExecutor() as pool:
@@ -117,6 +118,8 @@ class StoreBucket(unittest.TestCase):
     def test_errors_quote_the_reason_but_no_object(self):
         with started() as (cluster, bucket, client):
             bucket.error = 400, "ExpiredToken", "The provided token has expired."
-            self.assertIn("400 ExpiredToken: The provided token has expired.", cluster.zkq("submit", "--send=data", "true").stderr)
+            self.assertIn(
+                "400 ExpiredToken: The provided token has expired.", cluster.zkq("submit", "--send=data", "true").stderr
+            )
             bucket.error = 403, "AccessDenied", "No access to bucket/secret\x1b"
             self.assertIn(b"403 AccessDenied: No access to; check", client.request("PUT", client.path(b"x"), b"x")[1])

@@ -54,7 +54,10 @@ class Cleanup(unittest.TestCase):
         """Uploads data, and returns a task that has it as standard input."""
         pieces = b"%s %d\n" % (digest(data).encode(), len(data))
         self.assertEqual((self.client.put(data), self.client.put(pieces)), (200, 200))
-        return {"argv": ["cat"], "inputs": [{"name": "stdin", "as": "stdin", "size": len(data), "sha256": digest(pieces)}]}
+        return {
+            "argv": ["cat"],
+            "inputs": [{"name": "stdin", "as": "stdin", "size": len(data), "sha256": digest(pieces)}],
+        }
 
     def marked(self):
         return [name.rpartition("/")[2] for name in self.cluster.objects.names() if "/unused/" in name]
@@ -73,8 +76,13 @@ class Cleanup(unittest.TestCase):
                     file.write(os.urandom(100))
             self.zkq("submit", "--send", cluster.folder + "/tree", "true")
             cluster.daemons[0].terminate()
-            cluster.client.create(stories.QUEUE + "/inbox/t-", json.dumps(self.task_with(b"inbox")).encode(), sequence=True)
-            cluster.client.create(stories.QUEUE + "/schedules/s", json.dumps({"times": "@yearly", "task": self.task_with(b"cron")}).encode())
+            cluster.client.create(
+                stories.QUEUE + "/inbox/t-", json.dumps(self.task_with(b"inbox")).encode(), sequence=True
+            )
+            cluster.client.create(
+                stories.QUEUE + "/schedules/s",
+                json.dumps({"times": "@yearly", "task": self.task_with(b"cron")}).encode(),
+            )
             self.client.put(b"unused")
             self.clean()
             self.assertEqual(self.marked(), [digest(b"unused")])
@@ -82,7 +90,7 @@ class Cleanup(unittest.TestCase):
     def test_returned_files_stay_as_long_as_their_result(self):
         with self.started() as cluster:
             cluster.worker("w1")
-            task, = cluster.submit("--return=*", "--shell", "seq 200000 >large; seq 2000 | split -l 1 -a 200")
+            (task,) = cluster.submit("--return=*", "--shell", "seq 200000 >large; seq 2000 | split -l 1 -a 200")
             cluster.result(task)
             pieces = [name.rpartition("/")[2] for name in cluster.objects.names()]
             self.clean()
@@ -103,7 +111,9 @@ class Cleanup(unittest.TestCase):
             self.client.request("HEAD", self.client.path(b"asked for"))
             cluster.client.create(stories.QUEUE + "/inbox/t-", json.dumps(late).encode(), sequence=True)
             self.clean(DAY_S)
-            self.assertEqual([self.client.has(data) for data in (b"unused", b"asked for", b"named later")], [False, True, True])
+            self.assertEqual(
+                [self.client.has(data) for data in (b"unused", b"asked for", b"named later")], [False, True, True]
+            )
             self.assertEqual(self.marked(), [digest(b"asked for")])
 
     @ages_files
@@ -111,7 +121,9 @@ class Cleanup(unittest.TestCase):
         with self.started() as cluster:
             self.client.put(b"unused")
             self.clean()
-            hidden = cluster.client.create(stories.QUEUE + "/schedules/s", acl=[make_acl("world", "anyone", admin=True)])
+            hidden = cluster.client.create(
+                stories.QUEUE + "/schedules/s", acl=[make_acl("world", "anyone", admin=True)]
+            )
             self.clean(DAY_S)
             self.assertTrue(self.client.has(b"unused"))
             cluster.client.delete(hidden)
@@ -126,8 +138,8 @@ class Cleanup(unittest.TestCase):
         """A queue that has not been deleted, but is missing, may be about to be imported."""
         with self.started() as cluster:
             self.client.put(b"piece")
-            name, = cluster.objects.names()
-            absent = "absent" + name[len("default"):]
+            (name,) = cluster.objects.names()
+            absent = "absent" + name[len("default") :]
             cluster.objects.write(absent, b"piece")
             self.clean()
             self.clean(DAY_S)
@@ -138,7 +150,7 @@ class Cleanup(unittest.TestCase):
         """The test acts as another instance, which is deleting the same piece."""
         with self.started() as cluster:
             self.client.put(b"piece")
-            name, = cluster.objects.names()
+            (name,) = cluster.objects.names()
             self.clean()
             self.age(DAY_S)
             cluster.objects.write("zkq-unfinished/deleting-%s-%s" % (name.partition("/")[0], digest(b"piece")), b"")
@@ -149,10 +161,12 @@ class Cleanup(unittest.TestCase):
     def test_output_stays_as_long_as_its_result(self):
         with self.started() as cluster:
             self.zkq("queue", "set", "default", "--keep=3d")
-            task, = cluster.submit_many([self.task_with(b"input")])
+            (task,) = cluster.submit_many([self.task_with(b"input")])
             self.zkq("cancel", task)
             space = cluster.objects.names()[0].partition("/")[0]
-            kept, expired = ("%s/out/0/%s/1/stdout" % (space, token) for token in (task.rpartition(".")[2], "aaaaaaaaaaaa"))
+            kept, expired = (
+                "%s/out/0/%s/1/stdout" % (space, token) for token in (task.rpartition(".")[2], "aaaaaaaaaaaa")
+            )
             for name in (kept, expired):
                 cluster.objects.write(name, b"output")
             self.clean(3 * DAY_S)
@@ -169,7 +183,7 @@ class Cleanup(unittest.TestCase):
         """The test acts as another instance, which has checked the time of the piece just before the request."""
         with self.started() as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             self.client.put(b"piece")
-            name, = cluster.objects.names()
+            (name,) = cluster.objects.names()
             notice = "zkq-unfinished/deleting-%s-%s" % (name.partition("/")[0], digest(b"piece"))
             os.utime(os.path.join(cluster.objects.path, name), (0, 0))
             cluster.objects.write(notice, b"")
@@ -181,14 +195,20 @@ class Cleanup(unittest.TestCase):
 
     def test_small_objects_count(self):
         with self.started() as cluster:
+
             def upload(store, name):
                 """Sends 100 empty or tiny objects, whose heads all arrive before the first is stored."""
                 cluster.wait(lambda: "cleanup: finished" in store.log(), 60, "the objects have been counted")
                 client = Client(cluster, store, "output")
                 with contextlib.ExitStack() as stack:
-                    connections = [stack.enter_context(client.begin(
-                        "PUT", "/out/default.0.%s/%d/stdout" % (name, n + 1), "Content-Length: %d\r\n" % (n % 2)))
-                        for n in range(100)]
+                    connections = [
+                        stack.enter_context(
+                            client.begin(
+                                "PUT", "/out/default.0.%s/%d/stdout" % (name, n + 1), "Content-Length: %d\r\n" % (n % 2)
+                            )
+                        )
+                        for n in range(100)
+                    ]
                     for connection in connections[1::2]:
                         connection.sendall(b"x")
                     return sorted(int(connection.recv(100).split()[1]) for connection in connections)
@@ -216,7 +236,7 @@ class Cleanup(unittest.TestCase):
             cluster.wait(lambda: client.put(b"more") == 200, 60, "the new limit applies")
             self.assertEqual(client.put(b"x" * (1 << 20)), 507)
             piece = b"y" * (400 << 10)
-            for _ in range(4):      # repeated and refused uploads take no room
+            for _ in range(4):  # repeated and refused uploads take no room
                 self.assertEqual(client.put(piece), 200)
                 self.assertEqual(client.request("PUT", client.path(b"other"), piece)[0], 422)
             self.assertEqual(client.put(b"z" * (700 << 10)), 507)

@@ -60,7 +60,7 @@ class Input(unittest.TestCase):
         return sum(len(self.cluster.objects.read(name)) for name in new)
 
     def lose(self, checksum):
-        name, = (name for name in self.cluster.objects.names() if name.endswith(checksum))
+        (name,) = (name for name in self.cluster.objects.names() if name.endswith(checksum))
         self.cluster.objects.remove(name)
 
     @stories.sanitized
@@ -72,7 +72,11 @@ class Input(unittest.TestCase):
         command = ("--send=project", "./job.sh", "project/data")
         client.write("job.yaml", "send: project\nstages:\n  a: {script: ./job.sh}\n")
         client.zkq("submit", "--dry-run", "--file=job.yaml")
-        for arguments in (["submit"], ["submit", "--array=1-2", "-i", "project/data"], ["cron", "set", "dry", "--at=@yearly"]):
+        for arguments in (
+            ["submit"],
+            ["submit", "--array=1-2", "-i", "project/data"],
+            ["cron", "set", "dry", "--at=@yearly"],
+        ):
             client.zkq(*arguments, "--dry-run", *command)
         self.assertEqual(self.take_uploaded(), 0)
         done = client.zkq("run", *command)
@@ -113,15 +117,20 @@ class Input(unittest.TestCase):
         tasks = client.submit("--stream=lines").split()
         self.assertEqual([self.cluster.result(task)["tail"] for task in tasks], ["a\n", "b\n"])
         self.assertEqual(client.zkq("run", "--keep-order", "--file=lines").stdout, "a\nb\n")
-        self.assertEqual(client.zkq("run", "--script=-", text="#!/bin/sh\n#%s\necho end" % self.random.randbytes(MIB).hex()).stdout, "end\n")
+        self.assertEqual(
+            client.zkq("run", "--script=-", text="#!/bin/sh\n#%s\necho end" % self.random.randbytes(MIB).hex()).stdout,
+            "end\n",
+        )
 
     @stories.sanitized
     def test_members_override_files_and_input_separately(self):
         self.create("data", 100000)
         self.create("input", 200000)
         own = userdir.archive(("own", b"0", b""))
-        lines = [{"argv": ["sh", "-c", "echo $(ls) $(wc -c)"], **fields}
-                 for fields in ({}, {"stdin": "x"}, {"stdin": "x" * 70000}, {"files_base64": own})]
+        lines = [
+            {"argv": ["sh", "-c", "echo $(ls) $(wc -c)"], **fields}
+            for fields in ({}, {"stdin": "x"}, {"stdin": "x" * 70000}, {"files_base64": own})
+        ]
         self.client.write("lines", "\n".join(map(json.dumps, lines)))
         options = ("--send=data", "--stdin=input", "--file=lines")
         expected = ["data 200000", "data 1", "data 70000", "own 200000"]
@@ -204,11 +213,17 @@ class Input(unittest.TestCase):
         zkq("cron", "run", "--wait", "partial")
 
     def test_file_that_changes_is_refused(self):
-        self.create("data", 17 * MIB)       # two pieces are read before the first is sent
+        self.create("data", 17 * MIB)  # two pieces are read before the first is sent
         self.store.suspend()
         try:
-            process = subprocess.Popen(self.cluster.program("zkq") + ["submit", "--send=data", "true"], stdin=subprocess.DEVNULL,
-                                       stderr=subprocess.PIPE, text=True, cwd=self.client.directory, env=self.cluster.environment)
+            process = subprocess.Popen(
+                self.cluster.program("zkq") + ["submit", "--send=data", "true"],
+                stdin=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                text=True,
+                cwd=self.client.directory,
+                env=self.cluster.environment,
+            )
             self.cluster.wait(lambda: is_uploading(process.pid), 60, "the upload begins")
             self.create("data", 17 * MIB)
         finally:
@@ -219,7 +234,9 @@ class Input(unittest.TestCase):
     def test_unchanged_files_do_not_undo_local_edits(self):
         for name in "edited", "changed":
             self.create(name, 8 * MIB + 1)
-        self.client.zkq("run", "--send=.", "--return=.", "--shell", "echo mine >%s; echo >>changed" % self.client.path("edited"))
+        self.client.zkq(
+            "run", "--send=.", "--return=.", "--shell", "echo mine >%s; echo >>changed" % self.client.path("edited")
+        )
         self.assertEqual([os.path.getsize(self.client.path(name)) for name in ("edited", "changed")], [5, 8 * MIB + 2])
 
     def test_archive_over_http(self):
@@ -244,7 +261,7 @@ class Input(unittest.TestCase):
         web.submit(task, "?dry_run=1", 200)
         web.submit(pack(), status=400)
         for options in [], ["-z"]:
-            self.assertEqual(web.submit(pack(*options)[:MIB // 2], "?arg=true", None).code, "Invalid")
+            self.assertEqual(web.submit(pack(*options)[: MIB // 2], "?arg=true", None).code, "Invalid")
         for cut in pack()[:1024], pack("--blocking-factor=1")[:-1024]:
             for body in cut, gzip.compress(cut):
                 self.assertIn(b"truncated", web.submit(body, "?arg=true", None).body)
@@ -260,7 +277,9 @@ class Input(unittest.TestCase):
             web("PUT", "/v1/queues/default/pieces/" + sha256(body), body, status)
         self.assertEqual(web("PUT", "/v1/queues/default/pieces/" + sha256(b""), b"\xff", None).code, "Invalid")
         web("POST", "/v1/input.put", {"sha256": sha256(b"\xff"), "data_base64": base64.b64encode(b"\xff").decode()})
-        self.assertEqual(web("POST", "/v1/input.put", {"sha256": sha256(b""), "data_base64": "AAAA"}, None).code, "Invalid")
+        self.assertEqual(
+            web("POST", "/v1/input.put", {"sha256": sha256(b""), "data_base64": "AAAA"}, None).code, "Invalid"
+        )
         web("POST", "/v1/input.put", {"sha256": [[]] * MIB}, 413)
         web("POST", "/v1/task.list", {"name": "x" * MIB}, 413)
         for method in "task.attach", "input.get":
@@ -271,8 +290,13 @@ class Input(unittest.TestCase):
         sockets = [self.enterContext(socket.create_connection(("127.0.0.1", web.port))) for _ in range(9)]
         for sock in sockets:
             with contextlib.suppress(ConnectionError):
-                sock.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % (33 * MIB) + bytes(32 * MIB))
+                sock.sendall(
+                    b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % (33 * MIB) + bytes(32 * MIB)
+                )
         # The server closes a silent connection, too, so the others keep sending.
-        self.cluster.wait(lambda: select.select(sockets, [], [], 0)[0] or not [sock.send(b"x") for sock in sockets], 60,
-                          "a connection is dropped")
+        self.cluster.wait(
+            lambda: select.select(sockets, [], [], 0)[0] or not [sock.send(b"x") for sock in sockets],
+            60,
+            "a connection is dropped",
+        )
         web("GET", "/v1/queues")

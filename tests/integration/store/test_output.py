@@ -54,8 +54,12 @@ class StoredOutput(unittest.TestCase):
         return [name for name in self.cluster.objects.names() if task.split(".")[2] in name and name.endswith(suffix)]
 
     def merged_logs(self, *arguments):
-        return subprocess.check_output(self.cluster.program("zkq") + ["logs", *arguments], stderr=subprocess.STDOUT,
-                                       env=self.cluster.environment, timeout=120)
+        return subprocess.check_output(
+            self.cluster.program("zkq") + ["logs", *arguments],
+            stderr=subprocess.STDOUT,
+            env=self.cluster.environment,
+            timeout=120,
+        )
 
     @stories.sanitized
     def test_store_serves_what_the_worker_served(self):
@@ -66,8 +70,15 @@ class StoredOutput(unittest.TestCase):
         mixed = self.run_task("for i in 1 2 3; do seq 100000; echo error $i >&2; done")
         retried = self.run_task("echo try $ZKQ_ATTEMPT; test $ZKQ_ATTEMPT = 2", "--retries=1", "--retry-delay=10ms")
         small = self.run_task("echo out; echo err >&2")
-        requests = [[mixed], [mixed, "--timestamps"], [mixed, "--lines=150000"], [mixed, "--only-stderr"], [retried],
-                    [retried, "--attempt=1"], [small, "--timestamps"]]
+        requests = [
+            [mixed],
+            [mixed, "--timestamps"],
+            [mixed, "--lines=150000"],
+            [mixed, "--only-stderr"],
+            [retried],
+            [retried, "--attempt=1"],
+            [small, "--timestamps"],
+        ]
         expected = [self.merged_logs(*request) for request in requests]
         self.cluster.store("s2")
         self.wait_for_uploads()
@@ -81,6 +92,7 @@ class StoredOutput(unittest.TestCase):
         def take_port():
             with contextlib.suppress(OSError):
                 return socket.create_server((host, int(port)))
+
         with self.cluster.wait(take_port, 60, "the worker's port is free") as silent:
             for request, output in zip(requests, expected):
                 self.assertTrue(self.merged_logs(*request) == output, request)
@@ -98,11 +110,15 @@ class StoredOutput(unittest.TestCase):
         task = self.run_task("seq 800000; test $ZKQ_ATTEMPT = 2", "--retries=1", "--retry-delay=10ms")
         self.wait_for_uploads()
         objects, expected = self.cluster.objects, numbers(800000)
-        damages = [lambda data: data[:-2] + b"x\n", lambda data: data[:len(data) // 2], lambda data: b"", None]
-        cases = [("2/stdout.001", ["logs"]), ("1/stdout", ["logs", "--attempt=1"]), ("1/manifest", ["logs", "--attempt=1"])]
+        damages = [lambda data: data[:-2] + b"x\n", lambda data: data[: len(data) // 2], lambda data: b"", None]
+        cases = [
+            ("2/stdout.001", ["logs"]),
+            ("1/stdout", ["logs", "--attempt=1"]),
+            ("1/manifest", ["logs", "--attempt=1"]),
+        ]
         for code in 0, 1:
             for suffix, command in cases:
-                name, = self.stored(task, suffix)
+                (name,) = self.stored(task, suffix)
                 original = objects.read(name)
                 for damage in damages if code else damages[:1]:
                     if damage:
@@ -147,8 +163,9 @@ class StoredOutput(unittest.TestCase):
         task = self.run_task("seq 900000")
         address = self.cluster.record(self.cluster.root + "/workers/w1")["log"]
         self.cluster.wait(lambda: "--max-stored" in self.worker.log(), 60, "the upload fails")
-        self.cluster.wait(lambda: daemonhttp.metrics_of(address)["zkq_worker_oldest_upload_seconds"], 60,
-                          "the backlog ages")
+        self.cluster.wait(
+            lambda: daemonhttp.metrics_of(address)["zkq_worker_oldest_upload_seconds"], 60, "the backlog ages"
+        )
         self.assertEqual(daemonhttp.metrics_of(address)["zkq_worker_uploads_pending"], 1)
         self.zkq("queue", "set", "default", "--max-stored=7M")
         self.cluster.wait(lambda: not daemonhttp.metrics_of(address)["zkq_worker_uploads_pending"], 60, "the upload")
@@ -163,9 +180,18 @@ class StoredOutput(unittest.TestCase):
         self.store.terminate()
         environment = dict(self.cluster.environment, PYTHONPATH=stories.OPTIONS.build + "/python")
         program = "import zkq; print(zkq.Client().task(%r).%s.decode(), end='')"
-        readers = [self.enterContext(subprocess.Popen(
-            [sys.executable, "-Bc", program % (task, call)], env=environment, text=True, stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE)) for call in ("output()", "files()['data']")]
+        readers = [
+            self.enterContext(
+                subprocess.Popen(
+                    [sys.executable, "-Bc", program % (task, call)],
+                    env=environment,
+                    text=True,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                )
+            )
+            for call in ("output()", "files()['data']")
+        ]
         for reader in readers:
             self.addCleanup(reader.kill)
         for reader in readers:
@@ -204,17 +230,25 @@ class StoredOutput(unittest.TestCase):
         self.zkq("queue", "create", "other")
         task = self.client.submit("--return=data", "--shell", "seq 3000 | tee data; echo private >&2")
         writer, reader = (storeclient.Client(self.cluster, self.store, right) for right in ("output", "input"))
-        other_writer, other_reader = (storeclient.Client(self.cluster, self.store, right, "other")
-                                      for right in ("output", "input"))
+        other_writer, other_reader = (
+            storeclient.Client(self.cluster, self.store, right, "other") for right in ("output", "input")
+        )
         out, log = "/out/%s/1/" % task, "/log/%s/1/" % task
         earlier = json.dumps({"started": 1, "complete": True, "stdout": {"size": 0}}).encode()
         for client, method, path, body, status in [
-                (writer, "PUT", out + "stdout", b"a", 200), (writer, "PUT", out + "stdout", b"a", 200),
-                (writer, "PUT", out + "stdout", b"b", 409), (reader, "GET", log + "stdout", b"", 404),
-                (writer, "PUT", out + "manifest", earlier, 200), (writer, "PUT", out + "..", b"a", 400),
-                (writer, "PUT", out + "stderr?piece=1000", b"a", 400), (reader, "PUT", out + "stderr", b"a", 403),
-                (other_writer, "PUT", out + "stderr", b"a", 403), (other_reader, "GET", log + "stdout", b"", 403),
-                (writer, "GET", log + "stdout", b"", 403), (writer, "GET", log + "result", b"", 403)]:
+            (writer, "PUT", out + "stdout", b"a", 200),
+            (writer, "PUT", out + "stdout", b"a", 200),
+            (writer, "PUT", out + "stdout", b"b", 409),
+            (reader, "GET", log + "stdout", b"", 404),
+            (writer, "PUT", out + "manifest", earlier, 200),
+            (writer, "PUT", out + "..", b"a", 400),
+            (writer, "PUT", out + "stderr?piece=1000", b"a", 400),
+            (reader, "PUT", out + "stderr", b"a", 403),
+            (other_writer, "PUT", out + "stderr", b"a", 403),
+            (other_reader, "GET", log + "stdout", b"", 403),
+            (writer, "GET", log + "stdout", b"", 403),
+            (writer, "GET", log + "result", b"", 403),
+        ]:
             self.assertEqual(client.request(method, path, body)[0], status, (method, path))
         self.start_worker()
         self.cluster.result(task)
@@ -252,9 +286,15 @@ class StoredOutput(unittest.TestCase):
         """Both the store and the worker fall silent between the end of a task and the download of its files."""
         self.start_worker()
         script = "echo began; until [ -e %s ]; do sleep 0.05; done; seq 100000 >data" % self.client.path("gate")
-        with subprocess.Popen(self.cluster.program("zkq") + ["run", "--url=", "--return=data", "--shell", script], text=True,
-                              cwd=self.client.directory, env=self.cluster.environment, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as run:
+        with subprocess.Popen(
+            self.cluster.program("zkq") + ["run", "--url=", "--return=data", "--shell", script],
+            text=True,
+            cwd=self.client.directory,
+            env=self.cluster.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        ) as run:
             task = run.stderr.readline().split()[-1]
             self.assertEqual(run.stdout.readline(), "began\n")
             stories.suspend(run.pid)

@@ -74,9 +74,9 @@ class Prune(unittest.TestCase):
         self.age(3700)
         self.client.submit("--wait", "--send=d", "true")
         self.cluster.wait(lambda: self.reply("queue", "list")[0]["stored_bytes"] > 6 * MIB, 60, "the usage")
-        planned, = self.reply("prune", "--dry-run")
+        (planned,) = self.reply("prune", "--dry-run")
         self.assertEqual(self.stored(), "abcde")
-        pruned, = self.reply("prune")
+        (pruned,) = self.reply("prune")
         self.assertEqual(planned, pruned)
         self.assertEqual((self.stored(), pruned["deleted_bytes"] // MIB, pruned["recent_bytes"] // MIB), ("acd", 3, 1))
         self.assertEqual(self.reply("queue", "list")[0]["stored_bytes"] // MIB, 4)
@@ -86,7 +86,9 @@ class Prune(unittest.TestCase):
 
     def test_given_tasks(self):
         task = self.client.submit("--wait", *self.returning("a", "b"))
-        job = self.client.submit("--wait", "--array=1-2", "--return=*", "--shell", "seq 100000; cp %s ." % self.client.path("c"))
+        job = self.client.submit(
+            "--wait", "--array=1-2", "--return=*", "--shell", "seq 100000; cp %s ." % self.client.path("c")
+        )
         other = self.client.submit("--wait", *self.returning("b"))
         receiver = self.client.submit("--hold", "--receive", task, "true")
         self.assertIn("has not ended", self.refused("prune", receiver))
@@ -101,6 +103,7 @@ class Prune(unittest.TestCase):
 
     def test_all_tries_of_a_job(self):
         """One job is named by its first try, and the other by its last."""
+
         def run_twice(kept, repeated):
             self.client.write("items", "%s\n%s\n" % (kept, repeated))
             os.rename(self.client.path(repeated), self.client.path("hidden"))
@@ -120,8 +123,12 @@ class Prune(unittest.TestCase):
 
     def test_released_tasks(self):
         """Only the returned files go, and only if no other task has them."""
-        task = self.client.submit("--send=c", "--return=[ab]", "--shell", "cp %s %s .; seq 100000; false" % (
-            self.client.path("a"), self.client.path("b")))
+        task = self.client.submit(
+            "--send=c",
+            "--return=[ab]",
+            "--shell",
+            "cp %s %s .; seq 100000; false" % (self.client.path("a"), self.client.path("b")),
+        )
         self.cluster.result(task)
         self.client.submit("--wait", "--send=d", *self.returning("b"))
         self.age(7200)
@@ -140,9 +147,14 @@ class Prune(unittest.TestCase):
         notice = "zkq-unfinished/deleting-%s-%s" % (self.find("z")[0].partition("/")[0], digest_of("z"))
         self.cluster.objects.write(notice, b"")
         task = self.client.submit(*self.returning("b", "z"))
-        with subprocess.Popen(self.cluster.program("zkq") + ["submit", "--send=a", "--send=z", "true"], text=True,
-                              cwd=self.client.directory, env=self.cluster.environment, stdin=subprocess.DEVNULL,
-                              stderr=subprocess.PIPE) as submitter:
+        with subprocess.Popen(
+            self.cluster.program("zkq") + ["submit", "--send=a", "--send=z", "true"],
+            text=True,
+            cwd=self.client.directory,
+            env=self.cluster.environment,
+            stdin=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+        ) as submitter:
             self.cluster.wait(lambda: self.stored() == "abz", 60, "the first pieces")
             writers = submitter.pid, self.worker.helper_pid(b"zkq-stager")
             for pid in writers:
@@ -171,8 +183,13 @@ class Prune(unittest.TestCase):
         self.client.write("p.yaml", "stages:\n  one: {shell: 'true'}\n  two: {shell: 'true', send: a}\n")
         schedule = "cron", "set", "nightly", "--at=@yearly", "--send=a", "true"
         self.client.zkq(*schedule)
-        for name, *options in [("task", "--send=a", "true"), ("array", "--array=1-3", "--send=a", "true"),
-                               ("stages", "--file=p.yaml"), ("stdin", "--stdin=a", "true"), ("intact", "--send=b", "true")]:
+        for name, *options in [
+            ("task", "--send=a", "true"),
+            ("array", "--array=1-3", "--send=a", "true"),
+            ("stages", "--file=p.yaml"),
+            ("stdin", "--stdin=a", "true"),
+            ("intact", "--send=b", "true"),
+        ]:
             self.client.submit("--hold", "--name", name, *options)
         self.cluster.objects.remove(*self.find("a"))
         self.store.signal(signal.SIGHUP)

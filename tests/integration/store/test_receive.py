@@ -30,10 +30,19 @@ class LostWorkers(unittest.TestCase):
             worker = cluster.worker("w1")
             cluster.ready(1)
             cluster.store()
-            client.write("pipeline", stage("extract", "seq 300000 >rows", "rows") +
-                         stage("parts", "split -n l/{}/20 rows | tr 0 x >part{}", "part{}", array="1-20",
-                               receive=["extract"], not_on=["w1"]) +
-                         stage("merge", "cat $(ls -v part*) | sha256sum", receive=["parts"], not_on=["w1", "w2"]))
+            client.write(
+                "pipeline",
+                stage("extract", "seq 300000 >rows", "rows")
+                + stage(
+                    "parts",
+                    "split -n l/{}/20 rows | tr 0 x >part{}",
+                    "part{}",
+                    array="1-20",
+                    receive=["extract"],
+                    not_on=["w1"],
+                )
+                + stage("merge", "cat $(ls -v part*) | sha256sum", receive=["parts"], not_on=["w1", "w2"]),
+            )
             job = client.submit("--file", "pipeline")
             for members, name in ("/extract", "w2"), ("/parts", "w3"):
                 client.zkq("wait", job + members)
@@ -51,14 +60,18 @@ class LostWorkers(unittest.TestCase):
             cluster.ready(1)
             store = cluster.store()
             sources = [client.submit("--wait", "--return", "a", "--shell", "echo payload %d >a" % n) for n in range(3)]
-            name, = [name for name in cluster.objects.names() if name.endswith(hashlib.sha256(b"payload 2\n").hexdigest())]
+            (name,) = [
+                name for name in cluster.objects.names() if name.endswith(hashlib.sha256(b"payload 2\n").hexdigest())
+            ]
             cluster.objects.write(name, b"PAYLOAD 2\n")
             store.terminate()
             worker.terminate()
             shutil.rmtree(worker.state_dir)
             cluster.worker("w2")
             waiting = client.submit("--receive", sources[1], "cat", "a")
-            cluster.wait(lambda: "InputUnavailable" in client.zkq("show", "--json", waiting).stdout, 90, "the task waits")
+            cluster.wait(
+                lambda: "InputUnavailable" in client.zkq("show", "--json", waiting).stdout, 90, "the task waits"
+            )
             cluster.store("s2")
             client.zkq("wait", waiting)
             result = cluster.result(client.submit("--receive", sources[2], "cat", "a"), 90)
@@ -78,6 +91,7 @@ class LostWorkers(unittest.TestCase):
 
             def attempts():
                 return json.loads(client.zkq("show", "--json", task).stdout)["items"][0].get("attempts", [{}])
+
             cluster.wait(lambda: attempts()[0].get("count"), 90, "a second wait")
             self.assertEqual(len(attempts()), 1)
             client.zkq("worker", "remove", "w1")
@@ -114,10 +128,15 @@ class Receive(unittest.TestCase):
     def test_only_different_changes_conflict(self):
         client = self.client
         client.write("f", "sent\n")
-        for script, expected in [("echo same >f", "same"), ("test {} = 1 || echo two >f", "two"), ("echo {} >f", None),
-                                 ("test {} = 2 || rm f", "none"), ("test {} = 2 && touch f || rm f", None),
-                                 ("test {} = 1 && rm f || echo two >f", None),
-                                 ("test {} = 1 && touch d || { mkdir d; touch d/x; }", None)]:
+        for script, expected in [
+            ("echo same >f", "same"),
+            ("test {} = 1 || echo two >f", "two"),
+            ("echo {} >f", None),
+            ("test {} = 2 || rm f", "none"),
+            ("test {} = 2 && touch f || rm f", None),
+            ("test {} = 1 && rm f || echo two >f", None),
+            ("test {} = 1 && touch d || { mkdir d; touch d/x; }", None),
+        ]:
             parts = client.submit("--array=1-2", "--send=f", "--return=.", "--shell", script)
             merge = client.submit("--receive=%s,%s[2]" % (parts, parts), "--send=f", "--shell", "cat f || echo none")
             if expected:
@@ -133,7 +152,9 @@ class Receive(unittest.TestCase):
         first = client.submit(*sent, "--shell", "echo first >f; rm -r gone d")
         second = client.submit(*sent, "--receive", first, "--shell", "echo sent >f; echo new >d")
         for sources in second, second + "," + first:
-            self.assertEqual(client.zkq("run", "--send=.", "--receive", sources, "--shell", "cat *").stdout, "new\nsent\n")
+            self.assertEqual(
+                client.zkq("run", "--send=.", "--receive", sources, "--shell", "cat *").stdout, "new\nsent\n"
+            )
 
     def test_script_is_never_replaced(self):
         client = self.client
@@ -148,9 +169,13 @@ class Receive(unittest.TestCase):
         client = self.client
         for name in "part.sh", "part.stamp", "parts/old", "past/old", "x[1]":
             client.write(name, "sent\n")
-        source = client.submit("--send=.", "--return=p*", "--return=x[1]", "--shell", "touch part.stamp part1 parts/new")
+        source = client.submit(
+            "--send=.", "--return=p*", "--return=x[1]", "--shell", "touch part.stamp part1 parts/new"
+        )
         done = client.zkq("run", "--receive", source, "--shell", "find * | LC_ALL=C sort")
-        self.assertEqual(done.stdout.split(), "part.sh part.stamp part1 parts parts/new parts/old past past/old x[1]".split())
+        self.assertEqual(
+            done.stdout.split(), "part.sh part.stamp part1 parts parts/new parts/old past past/old x[1]".split()
+        )
         for pattern in "p*", "part.sh":
             self.assertIn("has not touched", client.zkq("run", "--send=.", "--return", pattern, "true").stderr)
             client.zkq("run", "--receive=last", "true")
@@ -164,8 +189,14 @@ class Receive(unittest.TestCase):
         self.assertIn("data was also changed by", self.client.zkq("run", "--file", "pipeline", code=125).stderr)
 
     def test_directories_modes_and_links(self):
-        parts = self.client.submit("--array", "1-2", "--return", "out", "--shell",
-                                   "mkdir out; touch -d @1000000 out/f{}; chmod 750 out/f{}; ln -s f{} out/l{}; chmod 555 out")
+        parts = self.client.submit(
+            "--array",
+            "1-2",
+            "--return",
+            "out",
+            "--shell",
+            "mkdir out; touch -d @1000000 out/f{}; chmod 750 out/f{}; ln -s f{} out/l{}; chmod 555 out",
+        )
         done = self.client.zkq("run", "--receive", parts, "--shell", "stat -c '%a %Y' out/f*; readlink out/l*")
         self.assertEqual(done.stdout, "750 1000000\n750 1000000\nf1\nf2\n")
 
@@ -178,15 +209,21 @@ class Receive(unittest.TestCase):
         source = client.submit("--wait", "--return", "a", "touch", "a")
         client.zkq("queue", "create", "other")
         self.cluster.worker("w2", queues="other")
-        self.cluster.client.create(self.cluster.root + "/queues/other/inbox/t-",
-                                   json.dumps({"argv": ["true"], "receive": [source]}).encode(), sequence=True)
+        self.cluster.client.create(
+            self.cluster.root + "/queues/other/inbox/t-",
+            json.dumps({"argv": ["true"], "receive": [source]}).encode(),
+            sequence=True,
+        )
         self.cluster.wait_ended(1, 90, "other")
         self.assertIn("not a task of queue other", client.zkq("results", "-Q", "other", "--json").stdout)
 
     def test_schedule_with_a_final_stage(self):
         client = self.client
-        client.write("pipeline", stage("parts", "touch p{}; test {} != 2", "p{}", array="1-3") +
-                     stage("report", "echo p*", receive=["parts"], final=True))
+        client.write(
+            "pipeline",
+            stage("parts", "touch p{}; test {} != 2", "p{}", array="1-3")
+            + stage("report", "echo p*", receive=["parts"], final=True),
+        )
         client.zkq("cron", "set", "nightly", "--at", "@yearly", "--file", "pipeline")
         job = client.zkq("cron", "run", "nightly").stdout.strip()
         client.zkq("wait", job, code=1)
@@ -194,13 +231,20 @@ class Receive(unittest.TestCase):
 
     def test_retries(self):
         client = self.client
-        client.write("pipeline", stage("extract", "echo $RUN >rows", "rows") +
-                     stage("parts", "test {}$RUN != 2a; echo $(cat rows)$RUN >p{}", "p{}", array="1-3", receive=["extract"]) +
-                     stage("copies", "cp p* c{}", "c{}", array="1-3", receive_each=["parts"]) +
-                     stage("merge", "cat c*; test $RUN = d", receive=["copies"]))
+        client.write(
+            "pipeline",
+            stage("extract", "echo $RUN >rows", "rows")
+            + stage("parts", "test {}$RUN != 2a; echo $(cat rows)$RUN >p{}", "p{}", array="1-3", receive=["extract"])
+            + stage("copies", "cp p* c{}", "c{}", array="1-3", receive_each=["parts"])
+            + stage("merge", "cat c*; test $RUN = d", receive=["copies"]),
+        )
         job = client.submit("-e", "RUN=a", "--file", "pipeline")
         client.zkq("wait", job, code=1)
-        for run, options, merged in ("b", [], "aa ab aa"), ("c", ["--from", "parts"], "ac ac ac"), ("d", [], "ac ac ac"):
+        for run, options, merged in (
+            ("b", [], "aa ab aa"),
+            ("c", ["--from", "parts"], "ac ac ac"),
+            ("d", [], "ac ac ac"),
+        ):
             job = client.zkq("retry", "--keep-results", "-e", "RUN=" + run, *options, job).stdout.strip()
             client.zkq("wait", job, code=int(run != "d"))
             self.assertEqual(client.zkq("logs", job + "/merge").stdout.split(), merged.split())
@@ -208,7 +252,7 @@ class Receive(unittest.TestCase):
 
     def test_retry_of_separate_submissions(self):
         client = self.client
-        parts = client.submit("--array", "1-3", "--return", "p{}", "--shell", 'test {}$RUN != 2 && echo {}$RUN >p{}')
+        parts = client.submit("--array", "1-3", "--return", "p{}", "--shell", "test {}$RUN != 2 && echo {}$RUN >p{}")
         copies = client.submit("--array", "1-3", "--receive-each", parts, "--return", "c{}", "--shell", "cp p* c{}")
         merge = client.submit("--receive", copies, "--shell", "cat c*")
         self.cluster.result(merge)
@@ -227,8 +271,11 @@ class Receive(unittest.TestCase):
 
     def test_partial_merge_is_repeated(self):
         client = self.client
-        client.write("pipeline", stage("parts", "test {}$RUN != 2; touch p{}", "p{}", array="1-3") +
-                     stage("merge", "echo p*", receive=["parts"], after_any=["parts"]))
+        client.write(
+            "pipeline",
+            stage("parts", "test {}$RUN != 2; touch p{}", "p{}", array="1-3")
+            + stage("merge", "echo p*", receive=["parts"], after_any=["parts"]),
+        )
         self.assertEqual(client.zkq("run", "--file", "pipeline", code=1).stdout, "p1 p3\n")
         job = client.zkq("retry", "--wait", "--keep-results", "-e", "RUN=b", "last").stdout.strip()
         self.assertEqual(client.zkq("logs", job + "/merge").stdout, "p1 p2 p3\n")
@@ -243,8 +290,10 @@ class Receive(unittest.TestCase):
 class Http(unittest.TestCase):
     def test_query_parameter(self):
         with serve() as (cluster, web):
-            source, = cluster.submit("--return", "a", "--shell", "echo payload >a")
-            done = web.curl("/v1/queues/default/run?receive=" + source, "--data-binary", "@-", text="#!/bin/sh\ncat a\n")
+            (source,) = cluster.submit("--return", "a", "--shell", "echo payload >a")
+            done = web.curl(
+                "/v1/queues/default/run?receive=" + source, "--data-binary", "@-", text="#!/bin/sh\ncat a\n"
+            )
             self.assertIn("\npayload\n", done.stdout)
 
 
@@ -257,12 +306,14 @@ class Retention(unittest.TestCase):
             cluster.worker("w1", 8)
             cluster.ready(1)
             cluster.store()
-            parts, = cluster.submit("--array", "1-3000", "--return", "p{}", "--shell", "echo {} >p{}")
-            merge, = cluster.submit("--hold", "--receive", parts, "--shell", "test $(sort -u p* | wc -l) = 3000")
+            (parts,) = cluster.submit("--array", "1-3000", "--return", "p{}", "--shell", "echo {} >p{}")
+            (merge,) = cluster.submit("--hold", "--receive", parts, "--shell", "test $(sort -u p* | wc -l) = 3000")
             later = cluster.submit_many([{"noop": True}] * 2500)[1000]
             cluster.result(later, 900)
             cluster.client.set(cluster.root + "/queues/default", b'{"v":1,"retain_count":1}')
-            cluster.wait(lambda: not cluster.client.exists(cluster.result_path(later)), 120, "a later result is removed")
+            cluster.wait(
+                lambda: not cluster.client.exists(cluster.result_path(later)), 120, "a later result is removed"
+            )
             cluster.zkq("release", merge)
             self.assertEqual(cluster.result(merge, 900)["state"], "done")
 
@@ -276,8 +327,12 @@ class WorkerKeys(teamcase.TeamCase):
                 cluster.worker(name, queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
             cluster.ready(2)
             source = self.submit("render", "render", "--not-on=w2", "--return=a", "--shell", "echo text | tee a")
-            parts = self.submit("render", "render", "--not-on=w2", "--array=1-2", "--return=p{}", "--shell", "echo {} >p{}")
-            merged = self.zkq("render", "run", "-Q", "render", "--not-on=w1", "--receive", source + "," + parts, "--shell", "cat *")
+            parts = self.submit(
+                "render", "render", "--not-on=w2", "--array=1-2", "--return=p{}", "--shell", "echo {} >p{}"
+            )
+            merged = self.zkq(
+                "render", "run", "-Q", "render", "--not-on=w1", "--receive", source + "," + parts, "--shell", "cat *"
+            )
             self.assertEqual(merged, "text\n1\n2\n")
             record = cluster.record(self.root + "/queues/render/logkeys/w1.files")
             for path in "stdout", "result", "stdout/files", "files?stderr=0":

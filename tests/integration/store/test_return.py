@@ -22,7 +22,9 @@ class SmallDisk(unittest.TestCase):
         cluster.ready(1)
 
     def await_delay(self, task):
-        self.cluster.wait(lambda: "waiting to return its files" in self.client.zkq("show", task).stdout, 60, "the delay")
+        self.cluster.wait(
+            lambda: "waiting to return its files" in self.client.zkq("show", task).stdout, 60, "the delay"
+        )
 
     def test_finished_work_waits_for_space(self):
         script = "head -c 8M /dev/urandom >out; head -c 28M /dev/zero >%s/other" % self.disk
@@ -48,8 +50,13 @@ class SmallDisk(unittest.TestCase):
         task = self.client.submit("--return=out", "--shell", "head -c 30M /dev/urandom >out; sha256sum out")
         self.assertEqual(self.cluster.result(task)["state"], "done")
         self.client.zkq("get", task)
-        subprocess.run(["sha256sum", "-c", "--status"], input=self.client.zkq("logs", task).stdout, text=True,
-                       cwd=self.client.directory, check=True)
+        subprocess.run(
+            ["sha256sum", "-c", "--status"],
+            input=self.client.zkq("logs", task).stdout,
+            text=True,
+            cwd=self.client.directory,
+            check=True,
+        )
 
 
 class WithStore(unittest.TestCase):
@@ -95,7 +102,9 @@ class WithStore(unittest.TestCase):
         self.assertEqual(os.path.getsize("%s/logs/%s/1.files" % (self.worker.state_dir, task)), 0)
         self.worker.kill()
         client.zkq("get", "--directory=from-store", task)
-        subprocess.run("diff -r from-* && seq 200000 | cmp - from-store/b", shell=True, cwd=client.directory, check=True)
+        subprocess.run(
+            "diff -r from-* && seq 200000 | cmp - from-store/b", shell=True, cwd=client.directory, check=True
+        )
 
     def test_damage_is_never_delivered(self):
         task = self.client.submit("--wait", "--return=a", "--shell", "seq 1000 >a")

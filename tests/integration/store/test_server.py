@@ -36,12 +36,14 @@ def peak_memory(store):
 
 
 def announced_problems(cluster):
-    return "".join(cluster.record("%s/store/%s" % (cluster.root, name)).get("problem", "")
-                   for name in cluster.children(cluster.root + "/store"))
+    return "".join(
+        cluster.record("%s/store/%s" % (cluster.root, name)).get("problem", "")
+        for name in cluster.children(cluster.root + "/store")
+    )
 
 
 def has_file_handles(directory):
-    handle = (ctypes.c_uint * 34)(128)      # struct file_handle, with room for MAX_HANDLE_SZ
+    handle = (ctypes.c_uint * 34)(128)  # struct file_handle, with room for MAX_HANDLE_SZ
     return ctypes.CDLL(None).name_to_handle_at(-1, directory.encode(), handle, (ctypes.c_int * 1)(), 0) == 0
 
 
@@ -95,26 +97,33 @@ class Server(unittest.TestCase):
         """One dies within a piece of the client's upload, one in the worker's download, and one in the worker's
         upload."""
         with Cluster() as cluster, contextlib.ExitStack() as stack:
+
             def run_and_kill(way, *command):
                 for proxy in stores:
                     proxy.swallow_after(1 << 20, way)
                 with concurrent.futures.ThreadPoolExecutor() as pool:
                     running = pool.submit(cluster.zkq, *command)
-                    used = cluster.wait(lambda: next((one for one in stores if one.swallowed), None), 60, "a transfer stalls")
+                    used = cluster.wait(
+                        lambda: next((one for one in stores if one.swallowed), None), 60, "a transfer stalls"
+                    )
                     for proxy in stores.keys() - {used}:
                         proxy.forward()
                     stores.pop(used).kill()
                     used.cut()
                 self.assertEqual(running.result().returncode, 0, running.result().stderr)
                 return running.result().stdout.strip()
+
             cluster.dispatcher("d1")
             worker, stores, files = cluster.worker("w1"), {}, backends.Directory(cluster.folder)
             cluster.ready()
             for name in "s1", "s2", "s3", "s4":
                 port = free_port("127.0.0.1")
                 proxy = stack.enter_context(Forwarder(("127.0.0.1", port)))
-                stores[proxy] = cluster.store(name, twin=False, extra=[
-                    "--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint])
+                stores[proxy] = cluster.store(
+                    name,
+                    twin=False,
+                    extra=["--http-address=127.0.0.1:%d" % port, "--announce-address=" + proxy.endpoint],
+                )
             files.write("data", LARGE + b"end")
             first = run_and_kill(UP, "submit", "--hold", "--send=data", "--", "test", "-s", "data")
             run_and_kill(DOWN, "release", first)
@@ -128,11 +137,13 @@ class Server(unittest.TestCase):
         with started() as (cluster, _, client):
             path, objects = client.path(b"data"), cluster.objects
             client.put(b"data")
-            name, = objects.names()
+            (name,) = objects.names()
             # In a bucket, HEAD leaves a young piece alone; see test_bucket.py.
             for request in [("PUT", path, b"data")] + ([] if backends.BUCKET else [("HEAD", path)]):
                 before = objects.modified(name)
-                cluster.wait(lambda: client.request(*request)[0] == 200 and objects.modified(name) != before, 60, "a new time")
+                cluster.wait(
+                    lambda: client.request(*request)[0] == 200 and objects.modified(name) != before, 60, "a new time"
+                )
             for damaged in b"date", b"da", b"":
                 objects.write(name, damaged)
                 self.assertFalse(client.has(b"data"))
@@ -146,17 +157,20 @@ class Server(unittest.TestCase):
         with started() as (cluster, store, client):
             path = client.path(LARGE)
             for status, *request in (
-                    (401, "PUT", path, LARGE, None, "0" * 64),
-                    (403, "PUT", path.replace("default", "defaul"), LARGE),
-                    (413, "PUT", path, LARGE + b"x"),
-                    (413, "PUT", path, b"", "Content-Length: 99999999999\r\nExpect: 100-continue\r\n"),
-                    (422, "PUT", path, LARGE[1:]),
-                    (400, "PUT", path, b"1\r\nx\r\n0\r\n\r\n", "Transfer-Encoding: chunked\r\n"),
-                    (400, "PUT", path, b"", "Content-Length: -1\r\n"),
-                    (400, "PUT", path, b"", "Content-Length: 1\r\nContent-Length: 1\r\n"),
-                    (400, "GET", path, b"", "Content-Length: 1\r\n"),
-                    (400, "GET", "/in/default/../../id"), (400, "GET", path + "%00"), (400, "GET", "/in/"),
-                    (400, "DELETE", path)):
+                (401, "PUT", path, LARGE, None, "0" * 64),
+                (403, "PUT", path.replace("default", "defaul"), LARGE),
+                (413, "PUT", path, LARGE + b"x"),
+                (413, "PUT", path, b"", "Content-Length: 99999999999\r\nExpect: 100-continue\r\n"),
+                (422, "PUT", path, LARGE[1:]),
+                (400, "PUT", path, b"1\r\nx\r\n0\r\n\r\n", "Transfer-Encoding: chunked\r\n"),
+                (400, "PUT", path, b"", "Content-Length: -1\r\n"),
+                (400, "PUT", path, b"", "Content-Length: 1\r\nContent-Length: 1\r\n"),
+                (400, "GET", path, b"", "Content-Length: 1\r\n"),
+                (400, "GET", "/in/default/../../id"),
+                (400, "GET", path + "%00"),
+                (400, "GET", "/in/"),
+                (400, "DELETE", path),
+            ):
                 self.assertEqual(client.request(*request)[0], status, request[:2] + request[3:])
             self.assertEqual(Client(cluster, store, "read").put(b"x"), 403)
             self.assertEqual(Client(cluster, store, "output").request("PUT", path, b"poison")[0], 422)
@@ -164,7 +178,9 @@ class Server(unittest.TestCase):
             # Clients that disconnect in any phase must give back their memory, of which these need more than there is.
             self.assertEqual(client.put(LARGE), 200)
             for sent in (0, 100000, PIECE_MAX) * 6:
-                with client.begin("PUT", path, "Content-Length: %d\r\nExpect: 100-continue\r\n" % PIECE_MAX) as connection:
+                with client.begin(
+                    "PUT", path, "Content-Length: %d\r\nExpect: 100-continue\r\n" % PIECE_MAX
+                ) as connection:
                     if b" 100 " in connection.recv(100):
                         connection.sendall(LARGE[:sent])
                 with client.begin("GET", path) as connection:
@@ -173,8 +189,10 @@ class Server(unittest.TestCase):
 
     def test_many_clients_share_bounded_memory(self):
         with started() as (cluster, store, client):
+
             def transfer(_):
                 cluster.wait(lambda: client.put(LARGE) == 200 and client.has(LARGE), 300, "a transfer succeeds")
+
             before = peak_memory(store)
             with concurrent.futures.ThreadPoolExecutor(30) as pool:
                 list(pool.map(transfer, range(30)))
@@ -193,10 +211,12 @@ class Server(unittest.TestCase):
         with diskimage.mounted() as disk, started(backends.Directory(disk)) as (cluster, _, client):
             self.assertEqual(client.put(b"accepted"), 200)
             space = os.statvfs(disk)
-            with open(disk + "/filler", "wb") as file:      # the piece would fit, but not beside the reserve
+            with open(disk + "/filler", "wb") as file:  # the piece would fit, but not beside the reserve
                 os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - 3 * PIECE_MAX // 2)
             status, text = client.request("PUT", client.path(LARGE), LARGE)
-            self.assertEqual((status, text.decode()), (507, "the disk of %s is full; free space with 'zkq prune'\n" % disk))
+            self.assertEqual(
+                (status, text.decode()), (507, "the disk of %s is full; free space with 'zkq prune'\n" % disk)
+            )
             self.check_outage(cluster, client, "is full", lambda: os.remove(disk + "/filler"))
 
     @unittest.skipUnless(backends.BUCKET, "needs an S3 server: sh tests/run s3")
@@ -240,5 +260,5 @@ class Server(unittest.TestCase):
                 cluster.objects.write(scratch + name, b"x")
             os.utime(scratch + "old", (0, 0))
             cluster.dispatcher("d1")
-            cluster.ready(0).store(twin=False)      # two instances would leave their markers there
+            cluster.ready(0).store(twin=False)  # two instances would leave their markers there
             cluster.wait(lambda: os.listdir(scratch) == ["new"], 60, "only the recent file is left")

@@ -40,7 +40,7 @@ class StoreWorker(TeamCase):
 
     def put(self, data, kind="file"):
         """Writes data to the backend in pieces of 1 MiB, and returns its entry for the field "inputs"."""
-        pieces = [data[at:at + MIB] for at in range(0, len(data), MIB)]
+        pieces = [data[at : at + MIB] for at in range(0, len(data), MIB)]
         listing = "".join("%s %d\n" % (sha256(piece), len(piece)) for piece in pieces).encode()
         for piece in pieces + [listing]:
             self.cluster.objects.write(self.object_name(piece), piece)
@@ -53,7 +53,9 @@ class StoreWorker(TeamCase):
         return {"name": "data", "as": "archive", "size": 1, "sha256": sha256(root)}
 
     def submit_input(self, entry, *options, command="sha256sum <data", count=1, **fields):
-        return self.cluster.submit_many([{"argv": ["sh", "-c", command], "inputs": [entry], **fields}] * count, *options)
+        return self.cluster.submit_many(
+            [{"argv": ["sh", "-c", command], "inputs": [entry], **fields}] * count, *options
+        )
 
     def expect_data(self, tasks, data):
         for task in tasks:
@@ -79,7 +81,7 @@ class StoreWorker(TeamCase):
             entry = self.put(data)
             self.expect_data(self.submit_input(entry, command="sha256sum <data && echo changed >data", count=12), data)
             self.assertEqual(self.worker.log().count("stager: downloading"), 5)
-            cached, = glob.glob("%s/cache/*%s" % (self.worker.state_dir, sha256(data[:MIB])))
+            (cached,) = glob.glob("%s/cache/*%s" % (self.worker.state_dir, sha256(data[:MIB])))
             pathlib.Path(cached).write_bytes(bytes(MIB))
             for command in "sha256sum", "sha256sum /dev/stdin":
                 self.expect_data(self.submit_input({**entry, "as": "stdin"}, command=command), data)
@@ -95,7 +97,11 @@ class StoreWorker(TeamCase):
             cluster.objects.remove(self.object_name(missing[MIB:]))
             cluster.objects.write(self.object_name(damaged[MIB:]), bytes(20))
             cluster.zkq("release", *tasks)
-            expected = ("InputLost", "data is missing"), ("InputLost", "data is damaged"), ("Invalid", "match its checksum")
+            expected = (
+                ("InputLost", "data is missing"),
+                ("InputLost", "data is damaged"),
+                ("Invalid", "match its checksum"),
+            )
             for task, (code, text) in zip(tasks, expected):
                 result = cluster.result(task, 120)
                 self.assertEqual((result["state"], result["reason_code"], result["exit"]), ("failed", code, None))
@@ -138,7 +144,9 @@ class StoreWorker(TeamCase):
 
             self.zkq(None, "admin", "key", "worker", "--new")
             coordinator.signal(signal.SIGHUP)
-            cluster.wait(lambda: cluster.zkq("admin", "key", "worker", "--revoke-old").returncode == 0, 90, "revocation")
+            cluster.wait(
+                lambda: cluster.zkq("admin", "key", "worker", "--revoke-old").returncode == 0, 90, "revocation"
+            )
             self.expect_data(self.submit_input(self.put(b"other")), b"other")
 
     def test_store_is_down(self):
@@ -146,10 +154,12 @@ class StoreWorker(TeamCase):
         with Cluster() as cluster:
             self.start_daemons(cluster, slots=1)
             entry = self.put(b"input")
-            tasks = self.submit_input(entry, "--hold", count=4) + self.submit_input(entry, "--hold", mode="at-most-once")
+            tasks = self.submit_input(entry, "--hold", count=4) + self.submit_input(
+                entry, "--hold", mode="at-most-once"
+            )
             path = pathlib.Path(cluster.folder, "data")
             path.write_bytes(random_bytes(MIB))
-            job, = cluster.submit("--hold", "--array=1-3", "--send", str(path), "true")
+            (job,) = cluster.submit("--hold", "--array=1-3", "--send", str(path), "true")
             self.store.terminate()
             self.assertEqual(cluster.result(*cluster.submit("true"))["state"], "done")
             cluster.zkq("release", job, *tasks)

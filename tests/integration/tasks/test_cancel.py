@@ -15,9 +15,13 @@ class Cancel(unittest.TestCase):
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
             cluster.ready(0)
-            for given, kept in ((None, "cancelled"), ("too slow", "too slow"), ("\u00e4" * 128, "\u00e4" * 100), ("x" + "\u00e4" * 127,
-                                "x" + "\u00e4" * 99)):
-                waiting, = cluster.submit("true")
+            for given, kept in (
+                (None, "cancelled"),
+                ("too slow", "too slow"),
+                ("\u00e4" * 128, "\u00e4" * 100),
+                ("x" + "\u00e4" * 127, "x" + "\u00e4" * 99),
+            ):
+                (waiting,) = cluster.submit("true")
                 done = cluster.zkq("cancel", *(["--reason=" + given] if given else []), waiting)
                 self.assertEqual(done.returncode, 0, done.stderr)
                 result = cluster.result(waiting)
@@ -25,7 +29,7 @@ class Cancel(unittest.TestCase):
                 self.assertIn("@", result["cancelled_by"])
             cluster.worker("w1", 1)
             cluster.ready(1)
-            busy, = cluster.submit("sh", "-c", 'echo $$ >> "$1"; exec sleep 1000', "sh", ledger.path)
+            (busy,) = cluster.submit("sh", "-c", 'echo $$ >> "$1"; exec sleep 1000', "sh", ledger.path)
             cluster.wait(ledger.lines, 20, "the task runs")
             pid = int(ledger.lines()[0][0])
             behind = cluster.submit_many([{"argv": ["sh", "-c", 'echo behind >> "$1"', "sh", ledger.path]}] * 3)
@@ -55,8 +59,8 @@ class Cancel(unittest.TestCase):
             cluster.ready(1)
             script = """trap 'echo usr1 >>"$1"' USR1; trap 'echo hup >>"$1"' HUP; trap 'exit 0' USR2
                 echo started >>"$1"; while :; do sleep 1000 & wait; done"""
-            task, = cluster.submit("sh", "-c", script, "sh", ledger.path)
-            held, = cluster.submit("--hold", "true")
+            (task,) = cluster.submit("sh", "-c", script, "sh", ledger.path)
+            (held,) = cluster.submit("--hold", "true")
             cluster.wait(ledger.lines, 60, "the task runs")
             for name in ("USR1", "sighup"):
                 done = cluster.zkq("cancel", "--timeout=60s", "--signal", name, task)
@@ -83,7 +87,7 @@ class Cancel(unittest.TestCase):
             cluster.worker("w1", 1)
             cluster.ready(1)
             go_on = cluster.folder + "/go-on"
-            busy, = cluster.submit("sh", "-c", 'until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on)
+            (busy,) = cluster.submit("sh", "-c", 'until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on)
             cluster.wait(lambda: cluster.state(busy) == "claimed", 20, "the task is claimed")
             line = ["sh", "-c", 'echo "$1" >> "$2"', "sh"]
             many = cluster.submit_many([{"argv": line + [str(i), ledger.path]} for i in range(4)])
@@ -125,8 +129,14 @@ class Cancel(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 1)
             cluster.ready(1)
-            one, = cluster.submit("--kill-grace=1s", "sh", "-c", 'trap "" TERM; echo $$ >> "$1"; while :; do sleep 0.1; done',
-                                  "sh", ledger.path)
+            (one,) = cluster.submit(
+                "--kill-grace=1s",
+                "sh",
+                "-c",
+                'trap "" TERM; echo $$ >> "$1"; while :; do sleep 0.1; done',
+                "sh",
+                ledger.path,
+            )
             cluster.wait(ledger.lines, 20, "the task runs")
             done = cluster.zkq("cancel", one)
             self.assertEqual((done.returncode, cluster.state(one)), (0, "cancelled"), done.stderr)
@@ -142,8 +152,15 @@ class Cancel(unittest.TestCase):
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 1)
             cluster.ready(1)
-            slow, = cluster.submit("--kill-grace=1h", "sh", "-c", 'trap "" TERM; echo slow >> "$1"; until [ -e "$2" ]; do sleep 0.05; done',
-                                   "sh", ledger.path, go_on)
+            (slow,) = cluster.submit(
+                "--kill-grace=1h",
+                "sh",
+                "-c",
+                'trap "" TERM; echo slow >> "$1"; until [ -e "$2" ]; do sleep 0.05; done',
+                "sh",
+                ledger.path,
+                go_on,
+            )
             cluster.wait(ledger.lines, 20, "the task runs")
             task = {"argv": ["sh", "-c", 'echo ran >> "$1"', "sh", ledger.path]}
             unknown, submitted = "default.0.zzzzzzzzzzzz", [slow]
@@ -153,11 +170,16 @@ class Cancel(unittest.TestCase):
                 cancelled."""
                 many = cluster.submit_many([task] * 300)
                 submitted.extend(many)
-                done = cluster.zkq("cancel", "--timeout=" + timeout, "-",
-                                   text="\r\n".join([slow, *many[:150], unknown, *many[150:], many[0]]))
+                done = cluster.zkq(
+                    "cancel",
+                    "--timeout=" + timeout,
+                    "-",
+                    text="\r\n".join([slow, *many[:150], unknown, *many[150:], many[0]]),
+                )
                 told = dict(line.split("  ", 1) for line in done.stdout.splitlines())
                 cluster.zkq("cancel", "--timeout=100s", *many)
                 return done, told, [one for one in many if told.get(one) != "cancelled"]
+
             # The timeout always expires, because `slow` stays.
             done, told, pending = conditions.with_short_timeout(cancel, lambda result: not result[2])
             self.assertEqual(pending, [], done.stderr[:500])
@@ -169,12 +191,23 @@ class Cancel(unittest.TestCase):
             cluster.wait(lambda: not cluster.candidates(), 20, "its session is over")
             more = cluster.submit_many([{**task, "name": "more"}] * 300)
             self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id", "-s", "waiting").stdout.split(), more)
-            for command, chosen, field in (("hold", ["-"], "hold"), ("update", ["-p9", *more], "priority"),
-                                           ("cancel", ["--name=m[o]*", "--queue=default"], "end")):
+            for command, chosen, field in (
+                ("hold", ["-"], "hold"),
+                ("update", ["-p9", *more], "priority"),
+                ("cancel", ["--name=m[o]*", "--queue=default"], "end"),
+            ):
                 done = cluster.zkq(command, *chosen, text="\n".join(more))
                 self.assertEqual((done.returncode, done.stdout.count("requested")), (75, 300), done.stderr[:500])
-                there = {name: cluster.record("%s/requests/%s" % (stories.QUEUE, name)) for name in cluster.children(stories.QUEUE + "/requests")}
-                tokens = [token for name, asked in there.items() if field in asked for token in asked.get("tasks", [name.partition(".")[2]])]
+                there = {
+                    name: cluster.record("%s/requests/%s" % (stories.QUEUE, name))
+                    for name in cluster.children(stories.QUEUE + "/requests")
+                }
+                tokens = [
+                    token
+                    for name, asked in there.items()
+                    if field in asked
+                    for token in asked.get("tasks", [name.partition(".")[2]])
+                ]
                 self.assertEqual({one.split(".")[2] for one in more} - set(tokens), set())
             with open(go_on, "w", encoding="ascii"):
                 pass
@@ -193,12 +226,15 @@ class Cancel(unittest.TestCase):
             cluster.ready(1)
             cluster.submit("sh", "-c", 'until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on)
             cluster.wait(cluster.claims, 20, "the worker is busy")
-            many = cluster.submit_many([{"argv": ["sh", "-c", 'echo ran >> "$1"', "sh", ledger.path], "name": "many"}] * count)
+            many = cluster.submit_many(
+                [{"argv": ["sh", "-c", 'echo ran >> "$1"', "sh", ledger.path], "name": "many"}] * count
+            )
             asked = set()
 
             def kill_the_leader():
                 def requests():
                     return cluster.children(stories.QUEUE + "/requests")
+
                 cluster.wait(requests, 30, "something is asked")
                 asked.update(requests())
                 leader = cluster.leader_pid()
@@ -207,7 +243,12 @@ class Cancel(unittest.TestCase):
                         dispatcher.kill()
                 dispatchers.append(cluster.dispatcher("d%d" % (len(dispatchers) + 1)))
 
-            for command, words in ((["hold"], "held"), (["release"], "released"), (["update", "-p9"], "changed"), (["cancel"], "cancelled")):
+            for command, words in (
+                (["hold"], "held"),
+                (["release"], "released"),
+                (["update", "-p9"], "changed"),
+                (["cancel"], "cancelled"),
+            ):
                 killer = threading.Thread(target=kill_the_leader)
                 killer.start()
                 done = cluster.zkq(*command, "--name=many", "--timeout=120s")
@@ -225,8 +266,8 @@ class Cancel(unittest.TestCase):
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 1)
             cluster.ready(1)
-            busy, = cluster.submit("sleep", "1000")
-            waiting, = cluster.submit("true")
+            (busy,) = cluster.submit("sleep", "1000")
+            (waiting,) = cluster.submit("true")
             cluster.wait(lambda: cluster.state(busy) == "claimed", 20, "the task is claimed")
             first.kill()
             cluster.wait(lambda: not cluster.candidates(), 20, "its session is over")

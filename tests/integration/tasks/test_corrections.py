@@ -99,13 +99,14 @@ class Corrections(unittest.TestCase):
         self.client.write("p.yaml", "stages: {a: {shell: 'true'}, b: {shell: 'true', after: a}}")
         self.client.write("later.yaml", "stages: {b: {shell: 'true', start-at: 6h}}")
         for submission, changes, part, state in (
-                ("--start-at=6h true", [], "", "delayed"),
-                ("--hold true", [], "", "held"),
-                ("--hold true", ["update --start-at=6h ID", "release ID"], "", "delayed"),
-                ("--start-at=6h p.yaml", [], "", "delayed"),
-                ("--start-at=6h p.yaml", ["hold ID", "update --start-at=now ID"], "", "held"),
-                ("--hold p.yaml", ["hold ID/b", "release ID", "wait ID/a"], "/b", "held"),
-                ("later.yaml", [], "/b", "delayed")):
+            ("--start-at=6h true", [], "", "delayed"),
+            ("--hold true", [], "", "held"),
+            ("--hold true", ["update --start-at=6h ID", "release ID"], "", "delayed"),
+            ("--start-at=6h p.yaml", [], "", "delayed"),
+            ("--start-at=6h p.yaml", ["hold ID", "update --start-at=now ID"], "", "held"),
+            ("--hold p.yaml", ["hold ID/b", "release ID", "wait ID/a"], "/b", "held"),
+            ("later.yaml", [], "/b", "delayed"),
+        ):
             with self.subTest(submission=submission, changes=changes):
                 task = self.client.submit(*submission.split())
                 for change in changes:
@@ -116,7 +117,9 @@ class Corrections(unittest.TestCase):
                     retry = zkq("retry", correction, task)
                     task = retry.stdout.strip()
                     self.assertEqual(json.loads(zkq("show", "--json", task + part).stdout)["items"][0]["state"], state)
-                proposal, = (line.partition(": zkq ")[2] for line in retry.stderr.splitlines() if "; to start " in line)
+                (proposal,) = (
+                    line.partition(": zkq ")[2] for line in retry.stderr.splitlines() if "; to start " in line
+                )
                 zkq(*shlex.split(proposal))
                 zkq("wait", task)
 
@@ -125,8 +128,11 @@ class Corrections(unittest.TestCase):
         zkq("retry", "--no-deps", "--wait", task)
 
     def test_overlapping_dependencies_are_shown(self):
-        self.client.write("p.yaml", "stages: {a: {shell: 'true', start-at: 1h}, b: {shell: 'true', after: a},\n"
-                                    "  c: {shell: 'true', final: true, after-any: a}}")
+        self.client.write(
+            "p.yaml",
+            "stages: {a: {shell: 'true', start-at: 1h}, b: {shell: 'true', after: a},\n"
+            "  c: {shell: 'true', final: true, after-any: a}}",
+        )
         job = self.client.zkq("submit", "p.yaml").stdout.strip()
         shown = json.loads(self.client.zkq("show", "--json", job + "/c").stdout)
         self.assertEqual(shown["items"][0]["needs_any"], "a, b")
@@ -157,10 +163,14 @@ class Corrections(unittest.TestCase):
 
     def test_from_repeats_the_stage_or_fails(self):
         client, zkq = self.client, self.client.zkq
-        client.write("p.yaml", "stages: [{name: load, shell: echo 1}, {name: report, shell: echo 2}, {shell: test $OK}]")
+        client.write(
+            "p.yaml", "stages: [{name: load, shell: echo 1}, {name: report, shell: echo 2}, {shell: test $OK}]"
+        )
         zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
         zkq("cron", "run", "--wait", "etl", code=1)
-        self.assertEqual(zkq("retry", "-f", "-eOK=1", "--keep-results", "--from=report", "--schedule=etl").stdout, "2\n")
+        self.assertEqual(
+            zkq("retry", "-f", "-eOK=1", "--keep-results", "--from=report", "--schedule=etl").stdout, "2\n"
+        )
         self.assertIn("repeated nothing", zkq("retry", "--from=report", "--schedule=etl", code=1).stderr)
         zkq("retry", "--from=report", "--failed")
 
@@ -169,8 +179,15 @@ class Corrections(unittest.TestCase):
         for answers, code in (b"n\nn\n", 125), (b"n\ny\n", 0):
             ours, theirs = pty.openpty()
             os.write(ours, answers)
-            done = subprocess.run(self.cluster.program("zkq") + ["retry", "-w", "--reread", "last"], stdin=theirs, stderr=theirs,
-                                  stdout=subprocess.PIPE, cwd=self.client.directory, env=self.cluster.environment, check=False)
+            done = subprocess.run(
+                self.cluster.program("zkq") + ["retry", "-w", "--reread", "last"],
+                stdin=theirs,
+                stderr=theirs,
+                stdout=subprocess.PIPE,
+                cwd=self.client.directory,
+                env=self.cluster.environment,
+                check=False,
+            )
             os.close(ours)
             os.close(theirs)
             self.assertEqual(done.returncode, code)
@@ -223,14 +240,22 @@ class Corrections(unittest.TestCase):
             zkq("run", "--each=-", "--send={}", "./convert.sh", "{}", text="\n".join(names), code=1)
             client.write(names[1], "good")
             client.write(names[2], "edited")
-            self.assertIn("convert.sh[3] succeeded with other items or files", zkq("retry", "--reread", "last", code=1).stderr)
-            self.assertEqual(sorted(zkq("retry", "-f", "--reread", "--rerun-changed", "last").stdout.split()), ["edited", "good"])
+            self.assertIn(
+                "convert.sh[3] succeeded with other items or files", zkq("retry", "--reread", "last", code=1).stderr
+            )
+            self.assertEqual(
+                sorted(zkq("retry", "-f", "--reread", "--rerun-changed", "last").stdout.split()), ["edited", "good"]
+            )
 
     def test_one_item_or_file_changes_after_a_success(self):
         """The result has only the sums of the digests, or the store still has the items of a large job."""
         client, zkq = self.client, self.client.zkq
         self.cluster.store()
-        for top, count, sending in ("plain", 3, []), ("small", 40, ["--send={}"]), ("large" + ("/" + "x" * 200) * 4, 90, ["--send={}"]):
+        for top, count, sending in (
+            ("plain", 3, []),
+            ("small", 40, ["--send={}"]),
+            ("large" + ("/" + "x" * 200) * 4, 90, ["--send={}"]),
+        ):
             names = ["%s/%d" % (top, number) for number in range(1, count + 1)]
             for name in *names, "other":
                 client.write(name, name)
@@ -245,7 +270,13 @@ class Corrections(unittest.TestCase):
 
     def test_kept_members_can_be_repeated_later(self):
         zkq = self.client.zkq
-        zkq("run", "--array=1-3", "-eTRY=1", "--shell=echo {}-$TRY; [ {} -le $TRY ] || [ -s %s ]" % self.client.path("log"), code=1)
+        zkq(
+            "run",
+            "--array=1-3",
+            "-eTRY=1",
+            "--shell=echo {}-$TRY; [ {} -le $TRY ] || [ -s %s ]" % self.client.path("log"),
+            code=1,
+        )
         zkq("retry", "-w", "-eTRY=2", "--keep-results", "last", code=1)
         self.client.write("log", "fixed")
         self.assertEqual(sorted(zkq("retry", "-f", "--rerun-changed", "last").stdout.split()), ["1-2", "3-2"])
@@ -360,8 +391,11 @@ class Corrections(unittest.TestCase):
     def test_lost_files_name_their_stage(self):
         """The contents are lost, but the manifest that lists them is not."""
         self.cluster.store()
-        self.client.write("p.yaml", "stages: {make: {shell: echo precious-$((6 * 7)) >rows, return: rows},"
-                                    " use: {receive: make, shell: 'test -s $LOG && cat rows'}}")
+        self.client.write(
+            "p.yaml",
+            "stages: {make: {shell: echo precious-$((6 * 7)) >rows, return: rows},"
+            " use: {receive: make, shell: 'test -s $LOG && cat rows'}}",
+        )
         self.client.zkq("run", "-eLOG=" + self.client.path("log"), "--file=p.yaml", code=1)
         self.client.write("log", "fixed")
         for path in list(pathlib.Path(self.cluster.folder).rglob("*")):
@@ -371,7 +405,7 @@ class Corrections(unittest.TestCase):
         summary = self.client.zkq("retry", "-w", "last", code=125).stderr
         self.assertIn("cannot get its files", summary)
         self.assertRegex(summary, r"(?s)zkq retry --from=make .*zkq retry --reread --from=make ")
-        again, = self.proposals("last")
+        (again,) = self.proposals("last")
         self.assertEqual(self.client.zkq(*again, "-f").stdout, "precious-42\n")
 
     @stories.sanitized
@@ -397,10 +431,17 @@ class Corrections(unittest.TestCase):
 
     def test_memory_for_some_members(self):
         zkq = self.client.zkq
-        job = self.client.submit("--array=1-3", "--mem=50M", "--shell", """case {}-$ZKQ_MEM-$FIXED in
-            1-52428800-) echo out of memory; exit 3;; 2-*-) echo bad input; exit 3;; esac""")
+        job = self.client.submit(
+            "--array=1-3",
+            "--mem=50M",
+            "--shell",
+            """case {}-$ZKQ_MEM-$FIXED in
+            1-52428800-) echo out of memory; exit 3;; 2-*-) echo bad input; exit 3;; esac""",
+        )
         zkq("wait", job, code=3)
-        memory, other = (item["error_hash"] for item in json.loads(zkq("show", "--json", job + "[1-2]").stdout)["items"])
+        memory, other = (
+            item["error_hash"] for item in json.loads(zkq("show", "--json", job + "[1-2]").stdout)["items"]
+        )
         partial = self.cluster.result(zkq("retry", "--error", memory, "--mem=100M").stdout.strip())
         self.assertEqual((partial["state"], partial["job"]["counts"]), ("failed", {"done": 1, "skipped": 1}))
         rest = zkq("retry", "-w", "--error", other, "-e", "FIXED=1", "--keep-results").stdout.strip()
@@ -411,8 +452,16 @@ class Corrections(unittest.TestCase):
     @stories.sanitized
     def test_output_includes_earlier_members(self):
         zkq = self.client.zkq
-        zkq("submit", "-w", "--array=1-5", "--return=out", "-eTRY=0", "--shell",
-            "echo {}-$TRY | tee out; [ $TRY -ge $(({} % 3)) ]", code=1)
+        zkq(
+            "submit",
+            "-w",
+            "--array=1-5",
+            "--return=out",
+            "-eTRY=0",
+            "--shell",
+            "echo {}-$TRY | tee out; [ $TRY -ge $(({} % 3)) ]",
+            code=1,
+        )
         zkq("retry", "-w", "-eTRY=1", "--keep-results", "last", code=1)
         self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "--keep-results", "last").stderr)
         expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]

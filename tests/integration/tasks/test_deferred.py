@@ -57,20 +57,30 @@ class Deferred(unittest.TestCase):
 
             def submit(word, *options):
                 return cluster.submit(*options, "--shell=echo %s >> %s" % (word, ledger.path))[0]
-            top, = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
+
+            (top,) = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
             left, right = submit("side", "--after=" + top), submit("side", "--after=" + top)
-            bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--start-at=1h")
-            self.assertRegex(cluster.zkq("status").stdout, r"(?s)other tasks must end first: %s.*4 waiting \(4 blocked\), 1 held" % top)
+            bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit(
+                "rescue", "--after-fail=" + left, "--start-at=1h"
+            )
+            self.assertRegex(
+                cluster.zkq("status").stdout,
+                r"(?s)other tasks must end first: %s.*4 waiting \(4 blocked\), 1 held" % top,
+            )
             told = cluster.zkq("explain", rescue).stdout
             self.assertIn("Starts    not before ", told)
-            self.assertIn("%s must end, and one after-fail task must fail; it is itself blocked, ultimately by %s, which is held" % (left, top), told)
+            self.assertIn(
+                "%s must end, and one after-fail task must fail; it is itself blocked, ultimately by %s, which is held"
+                % (left, top),
+                told,
+            )
             self.assertEqual(cluster.zkq("submit", "--after=" + top, "--after-fail=" + top, "true").returncode, 64)
             self.assertEqual(cluster.zkq("release", top).returncode, 0)
             self.assertEqual((cluster.result(bottom)["state"], cluster.result(rescue)["state"]), ("done", "skipped"))
             self.assertEqual(ledger.lines(), [["side"], ["side"], ["bottom"]])
 
             self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
-            gone, = cluster.submit("-Q", "other", "true")
+            (gone,) = cluster.submit("-Q", "other", "true")
             any_end, failed = submit("any", "--after-any=" + gone), submit("failed", "--after-fail=" + gone)
             self.assertIn("must end; it is waiting", cluster.zkq("explain", any_end).stdout)
             self.assertEqual(cluster.zkq("queue", "remove", "--force", "other").returncode, 0)
@@ -94,27 +104,65 @@ class Deferred(unittest.TestCase):
 
             small = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 2)
             large = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 101)
-            cleanup, = cluster.submit_many([{"noop": True, "after_any": small}])
-            self.assertEqual(json.loads(cluster.zkq("show", "--json", cleanup).stdout)["items"][0]["task"]["after_any"], small)
-            refused(1, "line 1: after: default.0.zzzzzzzzzzzz: no such task", "submit", "--stream=-",
-                    text='{"noop":true,"after":["default.0.zzzzzzzzzzzz"]}')
-            refused(65, "a task can wait for at most 100 others; submit them as one job", "submit",
-                    *("--after=" + one for one in large), "true")
+            (cleanup,) = cluster.submit_many([{"noop": True, "after_any": small}])
+            self.assertEqual(
+                json.loads(cluster.zkq("show", "--json", cleanup).stdout)["items"][0]["task"]["after_any"], small
+            )
+            refused(
+                1,
+                "line 1: after: default.0.zzzzzzzzzzzz: no such task",
+                "submit",
+                "--stream=-",
+                text='{"noop":true,"after":["default.0.zzzzzzzzzzzz"]}',
+            )
+            refused(
+                65,
+                "a task can wait for at most 100 others; submit them as one job",
+                "submit",
+                *("--after=" + one for one in large),
+                "true",
+            )
             refused(65, "at most 100 others", "submit", "--stream=-", text=json.dumps({"noop": True, "after": large}))
             refused(1, "still waits for other tasks", "update", "--start-at=now", cleanup)
             self.assertEqual(cluster.zkq("update", "--no-deps", cleanup).returncode, 0)
             self.assertEqual(cluster.result(cleanup)["state"], "done")
 
-            extract = ["--idempotency-key=extract", "--shell=test -e %s.ok && echo extract >> %s" % (ledger.path, ledger.path)]
-            first, = cluster.submit(*extract)
-            second, = cluster.submit("--after", first, "--shell=echo transform >> " + ledger.path)
-            third, = cluster.submit("--after", second, "--hold", "--shell=echo load >> " + ledger.path)
+            extract = [
+                "--idempotency-key=extract",
+                "--shell=test -e %s.ok && echo extract >> %s" % (ledger.path, ledger.path),
+            ]
+            (first,) = cluster.submit(*extract)
+            (second,) = cluster.submit("--after", first, "--shell=echo transform >> " + ledger.path)
+            (third,) = cluster.submit("--after", second, "--hold", "--shell=echo load >> " + ledger.path)
             self.assertEqual(cluster.result(third)["state"], "skipped")
-            refused(0, "%s: the task with this idempotency key has already ended as FAILED" % first, "submit", "-q", *extract)
-            refused(0, "has already ended as FAILED", "submit", "--stream=-",
-                    text=json.dumps({"idempotency_key": "extract", "shell": extract[1][len("--shell="):]}))
-            refused(65, "task %s has this key, but a different command" % first, "submit", "--idempotency-key=extract", "true")
-            refused(65, "task %s has this key" % first, "submit", "--stream=-", text='{"idempotency_key":"extract","noop":true}')
+            refused(
+                0,
+                "%s: the task with this idempotency key has already ended as FAILED" % first,
+                "submit",
+                "-q",
+                *extract,
+            )
+            refused(
+                0,
+                "has already ended as FAILED",
+                "submit",
+                "--stream=-",
+                text=json.dumps({"idempotency_key": "extract", "shell": extract[1][len("--shell=") :]}),
+            )
+            refused(
+                65,
+                "task %s has this key, but a different command" % first,
+                "submit",
+                "--idempotency-key=extract",
+                "true",
+            )
+            refused(
+                65,
+                "task %s has this key" % first,
+                "submit",
+                "--stream=-",
+                text='{"idempotency_key":"extract","noop":true}',
+            )
             refused(1, "it requires %s to succeed" % first, "retry", second)
             with open(ledger.path + ".ok", "w", encoding="utf-8"):
                 pass

@@ -37,7 +37,9 @@ class History(unittest.TestCase):
             cluster.result(failed)
             again = cluster.zkq("retry", failed).stdout.split()[0]
             cluster.result(again)
-            listed = cluster.zkq("status", "--all", "--user=" + result["submitter"], "--output=id,user,command,where").stdout
+            listed = cluster.zkq(
+                "status", "--all", "--user=" + result["submitter"], "--output=id,user,command,where"
+            ).stdout
             self.assertRegex(listed, "%s +%s +echo " % (done, result["submitter"]))
             self.assertRegex(listed, "%s +%s +false +exit 1, retried as %s" % (failed, result["submitter"], again))
             self.assertIn("retried as " + again, cluster.zkq("show", failed).stdout)
@@ -54,10 +56,22 @@ class TimeLimit(unittest.TestCase):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             start(cluster)
-            script = ('trap "echo warned >> $0" USR1; trap "echo signalled >> $0" USR2; echo started >> $0; '
-                      'while :; do sleep 0.1; done')
-            task = submit(cluster, "-t1h", "--warn-signal=USR1@3s", "-r1", "--retry-delay=1ms", "--", "sh", "-c", script,
-                               ledger.path)
+            script = (
+                'trap "echo warned >> $0" USR1; trap "echo signalled >> $0" USR2; echo started >> $0; '
+                "while :; do sleep 0.1; done"
+            )
+            task = submit(
+                cluster,
+                "-t1h",
+                "--warn-signal=USR1@3s",
+                "-r1",
+                "--retry-delay=1ms",
+                "--",
+                "sh",
+                "-c",
+                script,
+                ledger.path,
+            )
             cluster.wait(ledger.lines, 20, "the task runs")
             self.update(cluster, task, "0")
             self.update(cluster, task, "2h")
@@ -68,7 +82,9 @@ class TimeLimit(unittest.TestCase):
             cluster.wait(lambda: ["signalled"] in ledger.lines(), 20, "the signal overtakes the open request")
             os.kill(cluster.coordinator_pid("w1"), signal.SIGKILL)
             self.update(cluster, task, "4h")
-            self.assertEqual(json.loads(cluster.zkq("show", "--json", task).stdout)["items"][0]["time_limit_seconds"], 14400)
+            self.assertEqual(
+                json.loads(cluster.zkq("show", "--json", task).stdout)["items"][0]["time_limit_seconds"], 14400
+            )
             cluster.zkq("update", "-t5500ms", task)
             result = cluster.result(task)
             self.assertEqual((result["attempts"][0]["state"], result["task"]["time_limit"]), ("timeout", 5.5))

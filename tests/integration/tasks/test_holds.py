@@ -29,8 +29,10 @@ class Holds(unittest.TestCase):
             cluster.worker("w1", 1)
             cluster.ready(1)
             line = ["sh", "-c", 'echo "$1" >> "$2"', "sh"]
-            held = [cluster.zkq("submit", "--hold", "--", *line, "held%d" % i, ledger.path).stdout.strip() for i in range(3)]
-            free, = cluster.submit(*line, "free", ledger.path)
+            held = [
+                cluster.zkq("submit", "--hold", "--", *line, "held%d" % i, ledger.path).stdout.strip() for i in range(3)
+            ]
+            (free,) = cluster.submit(*line, "free", ledger.path)
             self.assertEqual(cluster.result(free)["state"], "done")
             self.assertTrue(all(is_held(cluster, one) for one in held))
             shown = cluster.zkq("status", "--state=held").stdout
@@ -41,7 +43,7 @@ class Holds(unittest.TestCase):
             # The next leader keeps them held.
             first.kill()
             cluster.dispatcher("d2")
-            free, = cluster.submit(*line, "free", ledger.path)
+            (free,) = cluster.submit(*line, "free", ledger.path)
             self.assertEqual(cluster.result(free)["state"], "done")
             self.assertTrue(all(is_held(cluster, one) for one in held))
             self.assertEqual([words[0] for words in ledger.lines()], ["free", "free"])
@@ -58,7 +60,7 @@ class Holds(unittest.TestCase):
             self.assertIn("already DONE", done.stderr)
             # A running one goes on.
             go_on = cluster.folder + "/go-on"
-            busy, = cluster.submit("sh", "-c", 'until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on)
+            (busy,) = cluster.submit("sh", "-c", 'until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on)
             cluster.wait(lambda: cluster.state(busy) == "claimed", 20, "the task is claimed")
             done = cluster.zkq("hold", "--reason=budget", busy)
             self.assertEqual(done.returncode, 1)
@@ -72,7 +74,9 @@ class Holds(unittest.TestCase):
             with open(go_on, "w", encoding="ascii"):
                 pass
             self.assertEqual(cluster.result(busy)["state"], "done")
-            cluster.wait(lambda: not cluster.children(QUEUE + "/requests"), 20, "the request about the one that ran is gone")
+            cluster.wait(
+                lambda: not cluster.children(QUEUE + "/requests"), 20, "the request about the one that ran is gone"
+            )
             self.assertFalse(is_held(cluster, busy))
             self.assertEqual(cluster.zkq("hold", "default.0.zzzzzzzzzzzz").returncode, 1)
             cluster.zkq("release", *many)
@@ -93,6 +97,7 @@ class Holds(unittest.TestCase):
 
             def ask(name, text):
                 cluster.client.create("%s/requests/0.%s" % (QUEUE, name), text)
+
             ask(tokens[0], b'{"hold":true}')
             ask(tokens[1], b'{"v":1,"hold":true,"by":"anna","reason":"budget"}')
             ask("z" * 12, json.dumps({"hold": True, "tasks": tokens[2:4]}).encode())
@@ -103,7 +108,7 @@ class Holds(unittest.TestCase):
             cluster.worker("w1", 4)
             cluster.ready(1)
             self.assertEqual(cluster.result(tasks[4])["state"], "done")
-            free, = cluster.submit("true")
+            (free,) = cluster.submit("true")
             self.assertEqual(cluster.result(free)["state"], "done")
             self.assertEqual(ledger.lines(), [["4"]])
             # Released one by one, in every way; the last one is cancelled as it is.
@@ -117,10 +122,12 @@ class Holds(unittest.TestCase):
             self.assertEqual(cluster.result(tasks[3])["state"], "cancelled")
             # One that runs is not stopped by a hold.
             go_on = cluster.folder + "/go-on"
-            busy, = cluster.submit("sh", "-c", 'echo runs >> "$2"; until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on, ledger.path)
+            (busy,) = cluster.submit(
+                "sh", "-c", 'echo runs >> "$2"; until [ -e "$1" ]; do sleep 0.05; done', "sh", go_on, ledger.path
+            )
             cluster.wait(lambda: ["runs"] in ledger.lines(), 20, "the task runs")
             ask(busy.split(".")[2], b'{"hold":true}')
-            free, = cluster.submit("true")
+            (free,) = cluster.submit("true")
             self.assertEqual(cluster.result(free)["state"], "done")
             with open(go_on, "w", encoding="ascii"):
                 pass
@@ -137,12 +144,12 @@ class Holds(unittest.TestCase):
             cluster.ready(1)
             first.kill()
             cluster.wait(lambda: not cluster.candidates(), 20, "its session is over")
-            one, = cluster.submit("sh", "-c", 'echo x >> "$1"', "sh", ledger.path)
+            (one,) = cluster.submit("sh", "-c", 'echo x >> "$1"', "sh", ledger.path)
             done = cluster.zkq("hold", one)
             self.assertEqual(done.returncode, 75, done.stderr)
             self.assertIn("held when a dispatcher is back", done.stdout)
             cluster.dispatcher("d2")
-            free, = cluster.submit("true")
+            (free,) = cluster.submit("true")
             self.assertEqual(cluster.result(free)["state"], "done")
             self.assertEqual(cluster.zkq("hold", one).returncode, 0)
             self.assertEqual(ledger.lines(), [])

@@ -11,10 +11,10 @@ from harness.stories import QUEUE, Cluster, Ledger
 
 def hash_class(text):
     """Returns the name of a class, like text_hash() in src/codec/hash.c."""
-    value = 0xcbf29ce484222325
+    value = 0xCBF29CE484222325
     for byte in text:
-        value = (value ^ byte) * 0x100000001b3 % 2**64
-    for shift, factor in (30, 0xbf58476d1ce4e5b9), (27, 0x94d049bb133111eb), (31, 1):
+        value = (value ^ byte) * 0x100000001B3 % 2**64
+    for shift, factor in (30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1):
         value = (value ^ value >> shift) * factor % 2**64
     return "%016x" % value
 
@@ -31,7 +31,9 @@ class Hooks(unittest.TestCase):
         found = {}
         for task_id, name, state, hook_id, data in ledger.lines():
             event = json.loads(base64.b64decode(data))
-            self.assertEqual((event["event"], event["id"], event["name"], event["state"]), ("ended", task_id, name, state))
+            self.assertEqual(
+                (event["event"], event["id"], event["name"], event["state"]), ("ended", task_id, name, state)
+            )
             self.assertNotIn(name, found)
             found[name] = hook_id, event
         return found
@@ -43,8 +45,10 @@ class Hooks(unittest.TestCase):
             cluster.worker("w1", 2)
             cluster.ready(1)
             with open(cluster.folder + "/p.yaml", "w", encoding="ascii") as file:
-                file.write("name: job\ndescription: Loads the orders\n"
-                           "stages:\n  a: {command: 'true', description: Reads them}\n  b: {command: 'true'}\n")
+                file.write(
+                    "name: job\ndescription: Loads the orders\n"
+                    "stages:\n  a: {command: 'true', description: Reads them}\n  b: {command: 'true'}\n"
+                )
             options = "--on-end=" + record_event(ledger), "--at=@yearly", "--tz=UTC"
             self.assertEqual(cluster.zkq("cron", "set", "job", *options, "--file", file.name).returncode, 0)
             self.assertEqual(cluster.zkq("cron", "run", "job").returncode, 0)
@@ -67,13 +71,21 @@ class Hooks(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
-            cluster.submit("--name=killer", "--on-fail=" + hook, "--shell=echo last words; echo 42 >$ZKQ_RESULT_FILE; kill -9 %d; exit 3" % cluster.leader_pid())
+            cluster.submit(
+                "--name=killer",
+                "--on-fail=" + hook,
+                "--shell=echo last words; echo 42 >$ZKQ_RESULT_FILE; kill -9 %d; exit 3" % cluster.leader_pid(),
+            )
             hook_id, event = self.events(cluster, ledger, 1)["killer"]
-            self.assertEqual((event["exit"], event["tail"], event["result"], "task" in event), (3, "last words\n", "42\n", False))
+            self.assertEqual(
+                (event["exit"], event["tail"], event["result"], "task" in event), (3, "last words\n", "42\n", False)
+            )
             self.assertEqual(cluster.result(hook_id)["state"], "done")
             self.assertIn("Hook of   " + event["id"], cluster.zkq("show", hook_id).stdout)
 
-            self.assertEqual(cluster.zkq("queue", "set", "--max-running=1", "--on-end=" + hook, "default").returncode, 0)
+            self.assertEqual(
+                cluster.zkq("queue", "set", "--max-running=1", "--on-end=" + hook, "default").returncode, 0
+            )
             self.assertIn("on_end=echo", cluster.zkq("queue", "show", "default").stdout)
             cluster.submit("--name=good", "true")
             cluster.submit("--name=slow", "--time-limit=100ms", "sleep", "60")
@@ -81,7 +93,7 @@ class Hooks(unittest.TestCase):
             self.assertEqual((found["good"][1]["state"], found["slow"][1]["state"]), ("done", "timeout"))
 
             self.assertEqual(cluster.zkq("queue", "pause", "default").returncode, 0)
-            cancelled, = cluster.submit("--name=cancelled", "--hold", "true")
+            (cancelled,) = cluster.submit("--name=cancelled", "--hold", "true")
             self.assertEqual(cluster.zkq("cancel", cancelled).returncode, 0)
             cluster.submit("--name=late", "--hold", "--start-by=1s", "--where=gpu", "true")
             self.assertEqual(self.events(cluster, ledger, 4)["late"][1]["state"], "expired")
@@ -104,17 +116,33 @@ class Hooks(unittest.TestCase):
             cluster.submit("--notify=" + url, "false")
             with webhook.accept()[0]:
                 self.assertEqual(cluster.zkq("run", "--timeout=50s", "true").returncode, 0)
-                kind, = (name for name in cluster.children(QUEUE + "/classes")
-                         if cluster.record(QUEUE + "/classes/" + name).get("notification"))
+                (kind,) = (
+                    name
+                    for name in cluster.children(QUEUE + "/classes")
+                    if cluster.record(QUEUE + "/classes/" + name).get("notification")
+                )
                 segment = max(cluster.children(QUEUE + "/tasks"), key=int)
                 real = {"v": 1, "argv": ["zkq", "notify", url], "name": "notify", "hook_of": "x", "stdin": "{}"}
-                for number, change in enumerate((
-                        {"argv": ["true"]}, {"argv": ["zkq", "notify", url, "--config=/dev/tty"]}, {"hook_of": None}, {"cwd": "/tmp"},
-                        {"env": {"A": "b"}}, {"stdout": "/dev/null"}, {"restart": "always"}, {"on_end": "true"}, {"return": ["*"]})):
+                for number, change in enumerate(
+                    (
+                        {"argv": ["true"]},
+                        {"argv": ["zkq", "notify", url, "--config=/dev/tty"]},
+                        {"hook_of": None},
+                        {"cwd": "/tmp"},
+                        {"env": {"A": "b"}},
+                        {"stdout": "/dev/null"},
+                        {"restart": "always"},
+                        {"on_end": "true"},
+                        {"return": ["*"]},
+                    )
+                ):
                     task = {key: value for key, value in {**real, **change}.items() if value}
                     token = "a" * 11 + "abcdefghjk"[number]
-                    cluster.client.create("%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, kind, token), json.dumps(task).encode(),
-                                          sequence=True)
+                    cluster.client.create(
+                        "%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, kind, token),
+                        json.dumps(task).encode(),
+                        sequence=True,
+                    )
                     shown = cluster.zkq("wait", "--json", "--timeout=50s", "default.%s.%s" % (segment, token)).stdout
                     self.assertIn("reserved for the notifications", shown, change)
 
@@ -125,19 +153,24 @@ class Hooks(unittest.TestCase):
             cluster.ready(0)
             first.terminate()
             self.assertEqual(cluster.zkq("queue", "set", "default", "--max-running=1").returncode, 0)
-            blocker, = cluster.submit("--priority=9", "sleep", "600")
+            (blocker,) = cluster.submit("--priority=9", "sleep", "600")
             segment = blocker.split(".")[1]
 
             def forge(token, limit):
                 text = b'{"v":1,"mode":"exclusive","on_lost":"requeue","crash_limit":%d,%s"notification":true}' % (
-                    limit, b'"hook":true,' if limit == 5 else b"")
+                    limit,
+                    b'"hook":true,' if limit == 5 else b"",
+                )
                 cluster.client.create("%s/classes/%s" % (QUEUE, hash_class(text)), text)
-                cluster.client.create("%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, hash_class(text), token), b'{"argv":["true"]}',
-                                      sequence=True)
+                cluster.client.create(
+                    "%s/tasks/%s/5.%s.-.%s-" % (QUEUE, segment, hash_class(text), token),
+                    b'{"argv":["true"]}',
+                    sequence=True,
+                )
                 return "default.%s.%s" % (segment, token)
 
             variant, real = forge("a" * 12, 6), forge("b" * 12, 5)
-            submitted, = cluster.submit("--stream=-", text='{"argv":["true"],"hook_of":"x"}\n')
+            (submitted,) = cluster.submit("--stream=-", text='{"argv":["true"],"hook_of":"x"}\n')
             cluster.client.create(QUEUE + "/inbox/t", b'{"argv":["true"],"hook_of":"x"}', sequence=True)
             cluster.dispatcher("d2")  # a new leader reads the classes before it moves a task
             cluster.wait(lambda: not cluster.size(QUEUE + "/inbox"), 60, "the task is moved")
@@ -157,13 +190,21 @@ class Hooks(unittest.TestCase):
             cluster.ready(0)
             self.assertEqual(cluster.zkq("queue", "create", "--notify=ops@example.org", "other").returncode, 64)
             self.assertEqual(cluster.zkq("queue", "create", "--notify=mailto:ops", "other").returncode, 0)
-            task, = cluster.submit("--queue=other", "--start-by=1s", "--cpus=64", "--notify=mailto:ops", "--notify=https://host/x", "true")
+            (task,) = cluster.submit(
+                "--queue=other", "--start-by=1s", "--cpus=64", "--notify=mailto:ops", "--notify=https://host/x", "true"
+            )
 
             def waiting():
                 items = json.loads(cluster.zkq("status", "--json", "--name=notify").stdout)["items"]
                 return len(items) == 2 and [item["id"] for item in items]
+
             shown = cluster.zkq("show", *cluster.wait(waiting, 30, "two hook tasks")).stdout
-            for text, count in (("zkq notify mailto:ops", 1), ("zkq notify https://host/x", 1), ("Hook of   " + task, 2), ("CPUs", 0)):
+            for text, count in (
+                ("zkq notify mailto:ops", 1),
+                ("zkq notify https://host/x", 1),
+                ("Hook of   " + task, 2),
+                ("CPUs", 0),
+            ):
                 self.assertEqual(shown.count(text), count, shown)
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
             self.assertEqual(cluster.zkq("queue", "remove", "--force", "other").returncode, 0)

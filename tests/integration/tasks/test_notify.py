@@ -48,21 +48,28 @@ class Receivers:
 
             def log_message(self, *_):
                 pass
+
         self.http = http.server.HTTPServer(("127.0.0.1", 0), Webhook)
         self.url = "http://127.0.0.1:%d/hooks/t0ken" % self.http.server_port
         self.loop = asyncio.new_event_loop()
         self.smtp = self.loop.run_until_complete(
-            self.loop.create_server(lambda: SMTP(self, hostname="localhost", loop=self.loop), "127.0.0.1", 0))
-        self.threads = [threading.Thread(target=self.loop.run_forever), threading.Thread(target=self.http.serve_forever, args=[0.05])]
+            self.loop.create_server(lambda: SMTP(self, hostname="localhost", loop=self.loop), "127.0.0.1", 0)
+        )
+        self.threads = [
+            threading.Thread(target=self.loop.run_forever),
+            threading.Thread(target=self.http.serve_forever, args=[0.05]),
+        ]
         for thread in self.threads:
             thread.start()
         self.folder = tempfile.mkdtemp(prefix="zkq-test-")
         with open(self.folder + "/sendmail", "w", encoding="ascii") as file:
-            file.write('#!/bin/sh\nexec msmtp --host=127.0.0.1 --port=%d --from=zkq@example.org "$@"\n'
-                       % self.smtp.sockets[0].getsockname()[1])
+            file.write(
+                '#!/bin/sh\nexec msmtp --host=127.0.0.1 --port=%d --from=zkq@example.org "$@"\n'
+                % self.smtp.sockets[0].getsockname()[1]
+            )
         os.chmod(self.folder + "/sendmail", 0o755)
         os.chmod(self.folder, 0o755)
-        self.path = self.folder + ":/usr/bin:/bin"      # without the build directory: a worker must find zkq itself
+        self.path = self.folder + ":/usr/bin:/bin"  # without the build directory: a worker must find zkq itself
         return self
 
     def __exit__(self, *_):
@@ -85,24 +92,49 @@ class Receivers:
         return "250 OK"
 
     def notify(self, *arguments, events=(), **environment):
-        return subprocess.run([stories.OPTIONS.build + "/zkq", "notify", *arguments], capture_output=True, text=True, check=False,
-                              input="".join(json.dumps(event) + "\n" for event in events), timeout=120,
-                              env={**os.environ, "PATH": self.path, "ZKQ_ID": "q.1.hook", "ZKQ_ZK": "127.0.0.1:1",
-                                   "ZKQ_CONFIG": "/dev/null", "no_proxy": "*", **environment})
+        return subprocess.run(
+            [stories.OPTIONS.build + "/zkq", "notify", *arguments],
+            capture_output=True,
+            text=True,
+            check=False,
+            input="".join(json.dumps(event) + "\n" for event in events),
+            timeout=120,
+            env={
+                **os.environ,
+                "PATH": self.path,
+                "ZKQ_ID": "q.1.hook",
+                "ZKQ_ZK": "127.0.0.1:1",
+                "ZKQ_CONFIG": "/dev/null",
+                "no_proxy": "*",
+                **environment,
+            },
+        )
 
 
 def failure(number=0, **members):
-    return {"event": "ended", "queue": "q", "id": "q.0.t%d" % number, "name": "backup", "state": "failed", "exit": 2, "signal": None,
-            "worker": "w1", "tail": "".join("line %d\n" % i for i in range(30)), **members}
+    return {
+        "event": "ended",
+        "queue": "q",
+        "id": "q.0.t%d" % number,
+        "name": "backup",
+        "state": "failed",
+        "exit": 2,
+        "signal": None,
+        "worker": "w1",
+        "tail": "".join("line %d\n" % i for i in range(30)),
+        **members,
+    }
 
 
 class Delivery(unittest.TestCase):
     def test_mail(self):
         with Receivers() as to:
             self.assertEqual(to.notify("mailto:ops@example.org", events=[failure()]).returncode, 0)
-            mail, = to.mails
-            self.assertEqual((mail["Subject"], mail["Message-ID"], mail.recipients),
-                             ("zkq: backup failed: exit 2", "<q.1.hook@zkq>", ["ops@example.org"]))
+            (mail,) = to.mails
+            self.assertEqual(
+                (mail["Subject"], mail["Message-ID"], mail.recipients),
+                ("zkq: backup failed: exit 2", "<q.1.hook@zkq>", ["ops@example.org"]),
+            )
             for text in ("  line 10\r\n", "  line 29\r\n", "zkq logs q.0.t0", "zkq retry q.0.t0"):
                 self.assertIn(text, mail.get_content())
             self.assertNotIn("line 9\r", mail.get_content())
@@ -131,15 +163,28 @@ class Delivery(unittest.TestCase):
     def test_hostile_text(self):
         with Receivers() as to:
             output = b".\n\x1b[2J\xff\0```<!channel>\n" + b"\x01" * 4000 + b"\nlast"
-            event = failure(name="\u00dcber" * 20 + "\r\nBcc: x@example.org", tail=None, tail_base64=base64.b64encode(output).decode())
+            event = failure(
+                name="\u00dcber" * 20 + "\r\nBcc: x@example.org",
+                tail=None,
+                tail_base64=base64.b64encode(output).decode(),
+            )
             for target in ("mailto:ops@example.org", to.url):
                 self.assertEqual(to.notify(target, events=[event], ZKQ_ID="a\nBcc: x@example.org").returncode, 0)
-            mail, = to.mails
+            (mail,) = to.mails
             self.assertEqual((mail.recipients, mail["Bcc"]), (["ops@example.org"], None))
-            self.assertEqual(mail["Subject"], "zkq: " + "\u00dcber" * 20 + "\\x0d\\x0aBcc: x@example.org failed: exit 2")
+            self.assertEqual(
+                mail["Subject"], "zkq: " + "\u00dcber" * 20 + "\\x0d\\x0aBcc: x@example.org failed: exit 2"
+            )
             self.assertIn("  last", mail.get_content())
             self.assertEqual((to.posts[0]["text"].count("`"), to.posts[0]["text"].count("<!")), (6, 0))
-            for target in ("mailto:-oQ/tmp", "mailto:a@b\nBcc: c@d", "mailto:|sh", "mailto:", "file:///etc/passwd", "ops@example.org"):
+            for target in (
+                "mailto:-oQ/tmp",
+                "mailto:a@b\nBcc: c@d",
+                "mailto:|sh",
+                "mailto:",
+                "file:///etc/passwd",
+                "ops@example.org",
+            ):
                 self.assertEqual(to.notify("--test", target).returncode, 64, target)
             for events in ([], [[]], [1]):
                 self.assertEqual(to.notify(to.url, events=events).returncode, 65, events)
@@ -148,11 +193,15 @@ class Delivery(unittest.TestCase):
     def test_webhook(self):
         with Receivers() as to:
             seen = []
-            to.on_post = lambda: seen.append(subprocess.run(["sh", "-c", "cat /proc/[0-9]*/cmdline"], capture_output=True, check=False).stdout)
+            to.on_post = lambda: seen.append(
+                subprocess.run(["sh", "-c", "cat /proc/[0-9]*/cmdline"], capture_output=True, check=False).stdout
+            )
             self.assertEqual(to.notify(to.url + '?a=[1]"', events=[failure()]).returncode, 0)
-            post, = to.posts
-            self.assertEqual((post["path"], post["id"], post["headers"]["Idempotency-Key"], post["events"]),
-                             ('/hooks/t0ken?a=[1]"', "q.1.hook", "q.1.hook", [failure()]))
+            (post,) = to.posts
+            self.assertEqual(
+                (post["path"], post["id"], post["headers"]["Idempotency-Key"], post["events"]),
+                ('/hooks/t0ken?a=[1]"', "q.1.hook", "q.1.hook", [failure()]),
+            )
             self.assertTrue(post["text"].startswith("zkq: backup failed: exit 2\n"), post)
             self.assertNotIn(to.url.encode(), seen[0])
             self.assertIn('has replied: {"errcode": 7} \n', to.notify("--test", to.url).stderr)
@@ -164,17 +213,26 @@ class Delivery(unittest.TestCase):
 
     def test_digest_of_many_events(self):
         with Receivers() as to:
-            events = [failure(i, exit=2 + (i == 7), error_hash="%06x" % (i == 8)) for i in range(100)] + [{"event": "omitted", "count": 900}]
+            events = [failure(i, exit=2 + (i == 7), error_hash="%06x" % (i == 8)) for i in range(100)] + [
+                {"event": "omitted", "count": 900}
+            ]
             self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
             self.assertEqual(to.mails[0]["Subject"], "zkq: 1000 notifications from queue q")
-            for text in ("98 x failed: exit 2", "and 78 more", "1 x failed: exit 3\r\n  backup  q.0.t7",
-                         "1 x failed: exit 2\r\n  backup  q.0.t8", "900 more tasks"):
+            for text in (
+                "98 x failed: exit 2",
+                "and 78 more",
+                "1 x failed: exit 3\r\n  backup  q.0.t7",
+                "1 x failed: exit 2\r\n  backup  q.0.t8",
+                "900 more tasks",
+            ):
                 self.assertIn(text, to.mails[0].get_content())
 
     def test_digest_has_every_name_and_keeps_the_order_of_a_schedule(self):
         with Receivers() as to:
             run = failure(schedule="nightly")
-            events = [run, {**run, "event": "recovered"}, run] + [failure(i, name="job%d" % i, exit=max(1, i - 40)) for i in range(60)]
+            events = [run, {**run, "event": "recovered"}, run] + [
+                failure(i, name="job%d" % i, exit=max(1, i - 40)) for i in range(60)
+            ]
             self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
             body = to.mails[0].get_content()
             self.assertRegex(body, "(?s)nightly failed.*nightly has recovered.*nightly failed")
@@ -196,8 +254,10 @@ class Alerts(unittest.TestCase):
 
     def wait_until_idle(self, cluster):
         """The leader replaces hook records with tasks in one transaction, so nothing can follow."""
+
         def records():
             return [name for name in cluster.children(stories.QUEUE + "/hooks") if name.count(".") == 1]
+
         cluster.wait(lambda: not records() and not cluster.live(), 60, "all hooks have run")
 
     def test_timeout_of_a_schedule_while_the_leader_is_killed(self):
@@ -206,17 +266,25 @@ class Alerts(unittest.TestCase):
             targets = self.start(cluster, to)
             cluster.dispatcher("d2")
             leader = cluster.leader_pid()
-            script = '[ -e fixed ] && exit; trap "kill -9 %d; exit 1" TERM; touch fixed; echo copying /home; sleep 1000 & wait' % leader
+            script = (
+                '[ -e fixed ] && exit; trap "kill -9 %d; exit 1" TERM; touch fixed; echo copying /home; sleep 1000 & wait'
+                % leader
+            )
             self.zkq(cluster, "cron", "set", "backup", "--at=0 3 29 2 *", "-t2s", *targets, "--", "sh", "-c", script)
             task = self.zkq(cluster, "cron", "run", "backup")
             cluster.wait(lambda: to.mails and to.posts, 60, "both notifications")
             self.wait_until_idle(cluster)
             self.assertNotEqual(cluster.leader_pid(), leader)
             (mail,), (post,) = to.mails, to.posts
-            self.assertRegex(mail["Subject"], r"^zkq: backup exceeded its time limit; scheduled for \d{4}-\d\d-\d\d [\d:]+$")
+            self.assertRegex(
+                mail["Subject"], r"^zkq: backup exceeded its time limit; scheduled for \d{4}-\d\d-\d\d [\d:]+$"
+            )
             for text in ("  copying /home", "zkq logs " + task, "zkq cron show -Q default backup"):
                 self.assertIn(text, mail.get_content())
-            self.assertEqual([(event["id"], event["state"], event["schedule"]) for event in post["events"]], [(task, "timeout", "backup")])
+            self.assertEqual(
+                [(event["id"], event["state"], event["schedule"]) for event in post["events"]],
+                [(task, "timeout", "backup")],
+            )
             self.assertEqual(cluster.result(post["id"])["state"], "done")
             self.zkq(cluster, "cron", "run", "backup")
             cluster.wait(lambda: to.mails[1:], 60, "the notification of the recovery")
@@ -231,9 +299,22 @@ class Alerts(unittest.TestCase):
     def test_follower_reports_its_lost_times(self):
         with Receivers() as to, Cluster() as cluster:
             targets = self.start(cluster, to)
-            self.zkq(cluster, "cron", "set", "mart", "--every=1s", "--tz=Pacific/Auckland", "--follows=load", "--start-within=1s",
-                     *targets, "true")
-            self.assertRegex(self.wait_for_text(cluster, to, "mart missed"), r"waiting for the schedule load; scheduled for [\d-]+ [\d:]+\s")
+            self.zkq(
+                cluster,
+                "cron",
+                "set",
+                "mart",
+                "--every=1s",
+                "--tz=Pacific/Auckland",
+                "--follows=load",
+                "--start-within=1s",
+                *targets,
+                "true"
+            )
+            self.assertRegex(
+                self.wait_for_text(cluster, to, "mart missed"),
+                r"waiting for the schedule load; scheduled for [\d-]+ [\d:]+\s",
+            )
             self.zkq(cluster, "cron", "set", "mart", "--follows=", "--start-within=1h")
             self.assertRegex(self.wait_for_text(cluster, to, "mart has recovered"), r"has recovered, but has \d+ gap")
             self.zkq(cluster, "cron", "remove", "mart")
@@ -242,6 +323,7 @@ class Alerts(unittest.TestCase):
 
     def test_variants_fail_and_recover_separately(self):
         """The failures have the same cause, and some of them share a digest."""
+
         def reported(kind):
             return {event["id"]: event for post in list(to.posts) for event in post["events"] if event["event"] in kind}
 
@@ -253,7 +335,9 @@ class Alerts(unittest.TestCase):
         with Receivers() as to, Cluster() as cluster:
             targets = self.start(cluster, to)
             for name, options in ("task", []), ("job", ["--array=1"]):
-                self.zkq(cluster, "cron", "set", name, "--at=0 3 29 2 *", *targets, *options, "--shell", '[ "$C" = ok ]')
+                self.zkq(
+                    cluster, "cron", "set", name, "--at=0 3 29 2 *", *targets, *options, "--shell", '[ "$C" = ok ]'
+                )
             repaired = run("task")
             cluster.wait(lambda: repaired in reported(["ended"]), 60, "the first report")
             failed = {run(name, "-eC=" + customer) for name in ("task", "job") for customer in "ab"}
@@ -261,13 +345,22 @@ class Alerts(unittest.TestCase):
             retry = self.zkq(cluster, "retry", "-eC=ok", repaired)
             self.wait_until_idle(cluster)
             self.assertEqual(set(reported(["ended", "failing"])), failed | {repaired})
-            self.assertEqual({task: event["other_failures"] for task, event in reported(["recovered"]).items()}, {retry: 2})
+            self.assertEqual(
+                {task: event["other_failures"] for task, event in reported(["recovered"]).items()}, {retry: 2}
+            )
             cluster.audit()
 
     def test_failed_job_and_its_failed_hook(self):
         with Receivers() as to, Cluster() as cluster:
-            job = self.zkq(cluster, "submit", *self.start(cluster, to), "--array=7-8", "--on-fail=echo cannot clean up; exit 4",
-                           "--shell", "test {} = 7 || { echo unsupported format; exit 3; }")
+            job = self.zkq(
+                cluster,
+                "submit",
+                *self.start(cluster, to),
+                "--array=7-8",
+                "--on-fail=echo cannot clean up; exit 4",
+                "--shell",
+                "test {} = 7 || { echo unsupported format; exit 3; }"
+            )
             body = self.wait_for_text(cluster, to, "item 8  on w1  exit 3  unsupported format")
             self.assertIn("https://zkq.example.org/task/" + job, body)
             self.assertIn(job, self.wait_for_text(cluster, to, "cannot clean up"))
@@ -279,7 +372,9 @@ class Alerts(unittest.TestCase):
         with Receivers() as to, Cluster() as cluster:
             targets = self.start(cluster, to, slots=1)
             self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "sleep 1000")
-            self.assertRegex(self.wait_for_text(cluster, to, "Schedule backup is overdue"), "(?s)Worker +w1.*zkq cancel default")
+            self.assertRegex(
+                self.wait_for_text(cluster, to, "Schedule backup is overdue"), "(?s)Worker +w1.*zkq cancel default"
+            )
             self.assertIn("Schedule backup is overdue", cluster.zkq("doctor").stdout)
             self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "true")
             self.zkq(cluster, "cancel", "-y", "--schedule=backup")
@@ -293,7 +388,9 @@ class Alerts(unittest.TestCase):
             to.status = 503
             self.zkq(cluster, "submit", *self.start(cluster, to), "--", "false")
             cluster.wait(lambda: len(set(to.refused)) == 2, 30, "both deliveries have failed")
-            cluster.wait(lambda: "2 notifications could not be delivered" in cluster.zkq("doctor").stdout, 30, "doctor warns")
+            cluster.wait(
+                lambda: "2 notifications could not be delivered" in cluster.zkq("doctor").stdout, 30, "doctor warns"
+            )
             self.assertIn(": exit 75", self.zkq(cluster, "explain", "--name=notify"))
             to.status = 200
             self.wait_until_idle(cluster)
@@ -309,8 +406,11 @@ class Alerts(unittest.TestCase):
 
             def reported():
                 return sum(event.get("count", 1) for post in list(to.posts) for event in post["events"])
+
             cluster.wait(lambda: reported() >= count, 200, "all failures are reported")
             self.wait_until_idle(cluster)
             self.assertEqual((reported(), len(to.mails)), (count, len(to.posts)))
             self.assertLess(len(to.mails), 20)
-            self.assertTrue(any("x failed: exit 3" in mail.get_content() and "disk full" in mail.get_content() for mail in to.mails))
+            self.assertTrue(
+                any("x failed: exit 3" in mail.get_content() and "disk full" in mail.get_content() for mail in to.mails)
+            )

@@ -27,17 +27,19 @@ class Resubmit(unittest.TestCase):
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
             cluster.ready(0)
-            waiting, = cluster.submit("-p", "7", "sh", "-c", 'echo "$1" >> "$2"', "sh", "cancelled", ledger.path)
+            (waiting,) = cluster.submit("-p", "7", "sh", "-c", 'echo "$1" >> "$2"', "sh", "cancelled", ledger.path)
             self.assertEqual(cluster.zkq("retry", waiting).returncode, 1)
             self.assertEqual(cluster.zkq("cancel", waiting).returncode, 0)
             cluster.worker("w1", 2)
             cluster.ready(1)
-            again, = self.retried(cluster, "retry", waiting)
+            (again,) = self.retried(cluster, "retry", waiting)
             self.assertEqual(cluster.result(again)["state"], "done")
             self.assertEqual([words[0] for words in ledger.lines()], ["cancelled"])
             # A batch, whose payloads lie elsewhere; the new one fails, too, and says whose place it took.
-            bad = cluster.submit_many([{"argv": ["sh", "-c", "echo %d; exit 3" % i], "name": "n%d" % i} for i in range(3)])
-            good, = cluster.submit("--idempotency-key=once", "true")
+            bad = cluster.submit_many(
+                [{"argv": ["sh", "-c", "echo %d; exit 3" % i], "name": "n%d" % i} for i in range(3)]
+            )
+            (good,) = cluster.submit("--idempotency-key=once", "true")
             for one in bad + [good]:
                 cluster.result(one)
             done = cluster.zkq("retry", good)
@@ -72,17 +74,36 @@ class Resubmit(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
-            one, = cluster.submit("--retries=1", "--retry-delay=50ms", "sh", "-c",
-                                  'echo x >> "$1"; echo came to "$ZKQ_ATTEMPT"; [ $(wc -l < "$1") -gt 2 ] || exit 4', "sh", ledger.path)
+            (one,) = cluster.submit(
+                "--retries=1",
+                "--retry-delay=50ms",
+                "sh",
+                "-c",
+                'echo x >> "$1"; echo came to "$ZKQ_ATTEMPT"; [ $(wc -l < "$1") -gt 2 ] || exit 4',
+                "sh",
+                ledger.path,
+            )
             cluster.result(one)
             cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", b'{"argv":"no list"}', sequence=True)
-            cluster.wait(lambda: len(json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]) == 2, 20, "both are listed")
+            cluster.wait(
+                lambda: len(json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]) == 2,
+                20,
+                "both are listed",
+            )
             self.assertRegex(cluster.zkq("status", "--failed").stdout, one + ".*retries used up")
             shown = cluster.zkq("show", one).stdout
             for text in ("FAILED", "retries used up", "Command", "came to 2", "exit 4", "w1"):
                 self.assertIn(text, shown)
-            racers = [subprocess.Popen(cluster.program("zkq") + ["retry", one], stdout=subprocess.PIPE,
-                                       stderr=subprocess.PIPE, text=True, env=cluster.environment) for _ in range(4)]
+            racers = [
+                subprocess.Popen(
+                    cluster.program("zkq") + ["retry", one],
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                    text=True,
+                    env=cluster.environment,
+                )
+                for _ in range(4)
+            ]
             outs = [racer.communicate(timeout=60) + (racer.returncode,) for racer in racers]
             new = [out for out, _, code in outs if out]
             self.assertEqual((len(new), sorted(code for _, _, code in outs)), (1, [0, 1, 1, 1]), outs)
@@ -91,7 +112,9 @@ class Resubmit(unittest.TestCase):
             self.assertEqual(len(cluster.result(one)["attempts"]), 1)
             self.assertIn("retried as " + new, cluster.zkq("show", one).stdout)
             # An invalid task cannot be retried, but it can be dismissed.
-            broken, = {item["id"] for item in json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]} - {one}
+            (broken,) = {
+                item["id"] for item in json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]
+            } - {one}
             done = cluster.zkq("retry", broken)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn("its task is not valid", done.stderr)
@@ -116,8 +139,9 @@ class Resubmit(unittest.TestCase):
                 runs.append(cluster.zkq("cron", "run", "dump").stdout.strip())
                 cluster.result(runs[-1])
             pathlib.Path(cluster.folder, "job.yaml").write_text(
-                "stages:\n  a: {shell: touch x, return: x}\n  b: {receive: a, shell: exit 1}\n", encoding="ascii")
-            job, = cluster.submit("--file=job.yaml")
+                "stages:\n  a: {shell: touch x, return: x}\n  b: {receive: a, shell: exit 1}\n", encoding="ascii"
+            )
+            (job,) = cluster.submit("--file=job.yaml")
             cluster.result(job)
             filler = cluster.submit_many([{"noop": True}] * 600)
             cluster.result(filler[-1])
@@ -136,6 +160,7 @@ class Resubmit(unittest.TestCase):
     def test_open_failures_outlast_other_results(self):
         """They survive a change of the leader and an import, and expire once they are retried or dismissed."""
         with Cluster() as cluster:
+
             def exists(one):
                 return bool(cluster.client.exists(cluster.result_path(one)))
 
@@ -147,7 +172,9 @@ class Resubmit(unittest.TestCase):
             dispatcher, worker = cluster.dispatcher("d1"), cluster.worker("w1", 4)
             cluster.ready(1)
             fixed = cluster.folder + "/fixed"
-            good, retried, dismissed = (cluster.submit(*command)[0] for command in (["true"], ["test", "-e", fixed], ["false"]))
+            good, retried, dismissed = (
+                cluster.submit(*command)[0] for command in (["true"], ["test", "-e", fixed], ["false"])
+            )
             # The job spans two segments.
             lines = [{"argv": ["test", "-e", fixed]}] + [{"noop": True}] * 800
             job = output("submit", "--file=-", text="".join(json.dumps(line) + "\n" for line in lines)).strip()
@@ -166,7 +193,9 @@ class Resubmit(unittest.TestCase):
             cluster.dispatcher("d2")
             cluster.worker("w2", 4)
             cluster.ready(1)
-            self.assertCountEqual(output("status", "--failed", "--no-header", "-q", "-o", "id").split(), [retried, dismissed, job])
+            self.assertCountEqual(
+                output("status", "--failed", "--no-header", "-q", "-o", "id").split(), [retried, dismissed, job]
+            )
             self.assertIn("its result was removed", cluster.zkq("show", good).stderr)
             pathlib.Path(fixed).touch()
             output("retry", "--wait", retried, job)
@@ -174,4 +203,6 @@ class Resubmit(unittest.TestCase):
             self.assertIn("already retried", cluster.zkq("retry", retried).stderr)
             self.assertTrue(exists(dismissed))
             output("dismiss", dismissed)
-            cluster.wait(lambda: "0" not in cluster.children(stories.QUEUE + "/done"), 30, "the dismissed failure is removed")
+            cluster.wait(
+                lambda: "0" not in cluster.children(stories.QUEUE + "/done"), 30, "the dismissed failure is removed"
+            )

@@ -17,7 +17,9 @@ def attempts_of(record):
 
 class Retries(unittest.TestCase):
     def fails(self, cluster, ledger, name, ends, *options):
-        one, = cluster.submit("-e", "LEDGER=" + ledger.path, *options, "sh", "-c", SCRIPT, name, *[str(end) for end in ends])
+        (one,) = cluster.submit(
+            "-e", "LEDGER=" + ledger.path, *options, "sh", "-c", SCRIPT, name, *[str(end) for end in ends]
+        )
         return one
 
     def times(self, ledger, name):
@@ -37,11 +39,15 @@ class Retries(unittest.TestCase):
             cluster.ready(1)
             third = self.fails(cluster, ledger, "third", (2, 3, 0), "-r2", "--retry-delay=500ms")
             used = self.fails(cluster, ledger, "used", (2, 3, 4), "-r2", "--retry-delay=0", "--name=used")
-            excluded = self.fails(cluster, ledger, "excluded", (1, 2, 0), "-r5", "--retry-on=1,SIGKILL", "--retry-delay=0")
-            slow, = cluster.submit("-r1", "--retry-delay=0", "--retry-on=timeout", "-t", "200ms", "sleep", "1000")
-            killed, = cluster.submit("-r1", "--retry-delay=0", "--no-retry-on=1-255", "sh", "-c", "kill -9 $$")
-            unknown, = cluster.submit("-r1", "--retry-delay=0", "/no/such/program")
-            many = cluster.submit_many([{"argv": ["sh", "-c", 'test "$ZKQ_ATTEMPT" = 2'], "retries": 1, "retry_delay": 0.1}] * 3)
+            excluded = self.fails(
+                cluster, ledger, "excluded", (1, 2, 0), "-r5", "--retry-on=1,SIGKILL", "--retry-delay=0"
+            )
+            (slow,) = cluster.submit("-r1", "--retry-delay=0", "--retry-on=timeout", "-t", "200ms", "sleep", "1000")
+            (killed,) = cluster.submit("-r1", "--retry-delay=0", "--no-retry-on=1-255", "sh", "-c", "kill -9 $$")
+            (unknown,) = cluster.submit("-r1", "--retry-delay=0", "/no/such/program")
+            many = cluster.submit_many(
+                [{"argv": ["sh", "-c", 'test "$ZKQ_ATTEMPT" = 2'], "retries": 1, "retry_delay": 0.1}] * 3
+            )
 
             by_hand = '{"argv":["sh","-c","exit $((2 - ZKQ_ATTEMPT))"],"retries":1,"retry_delay":0,"mode":"non-exclusive","on_lost":"hold"}'
             path = cluster.client.create(stories.QUEUE + "/inbox/t-", by_hand.encode(), sequence=True)
@@ -54,7 +60,10 @@ class Retries(unittest.TestCase):
             self.assertGreaterEqual(last - second, 0.75)
 
             result = cluster.result(used)
-            self.assertEqual((result["state"], result["reason"], result["exit"], result["attempt"]), ("failed", "retries used up", 4, 3))
+            self.assertEqual(
+                (result["state"], result["reason"], result["exit"], result["attempt"]),
+                ("failed", "retries used up", 4, 3),
+            )
             self.assertEqual(attempts_of(result), [(1, "failed", 2), (2, "failed", 3)])
             self.assertEqual((result["task"]["argv"][3], result["priority"], len(result["class"])), ("used", 5, 16))
             shown = cluster.zkq("show", used).stdout
@@ -65,9 +74,11 @@ class Retries(unittest.TestCase):
             self.assertEqual((result["state"], result["exit"], attempts_of(result)), ("failed", 2, [(1, "failed", 1)]))
             for one, state in ((slow, "timeout"), (killed, "failed"), (unknown, "failed")):
                 result = cluster.result(one)
-                self.assertEqual((result["state"], [end[:2] for end in attempts_of(result)]), (state, [(1, state)]), result)
+                self.assertEqual(
+                    (result["state"], [end[:2] for end in attempts_of(result)]), (state, [(1, state)]), result
+                )
             self.assertIn("No such file", result["reason"])
-            moved, = cluster.client.get_children(stories.QUEUE + "/moved/0")
+            (moved,) = cluster.client.get_children(stories.QUEUE + "/moved/0")
             self.assertEqual(moved, path.rpartition("/")[2])
             from_inbox = cluster.record(stories.QUEUE + "/moved/0/" + moved)["id"]
             for one in [*many, from_inbox]:
@@ -87,7 +98,9 @@ class Retries(unittest.TestCase):
             cluster.wait(lambda: self.shown(cluster, other)["state"] == "delayed", 20, "it is delayed")
             shown = self.shown(cluster, other)
             self.assertEqual((shown["reason"], shown["attempt"], len(shown["attempts"])), ("Delayed", 1, 1))
-            self.assertRegex(cluster.zkq("explain", other).stdout, "Delayed +until .*, [45].m from now|Delayed +until .*, 1h")
+            self.assertRegex(
+                cluster.zkq("explain", other).stdout, "Delayed +until .*, [45].m from now|Delayed +until .*, 1h"
+            )
             listed = cluster.zkq("status", "--no-header", "-o", "id,state", "-s", "delayed").stdout
             self.assertIn(other, listed)
             self.assertEqual(cluster.zkq("status", "--no-header", "-s", "waiting").stdout, "")
@@ -114,9 +127,14 @@ class Retries(unittest.TestCase):
             cluster.ready(1)
             once = 'echo "$ZKQ_ATTEMPT $0" >> "$LEDGER"; test "$ZKQ_ATTEMPT" -gt 1 || exec sleep 1000'
             tasks = {}
-            for name, options in (("requeue", ["-r1"]), ("fail", ["--on-lost=fail"]), ("hold", ["--on-lost=hold"]),
-                                  ("overlap", ["--non-exclusive"]), ("once", ["--at-most-once"])):
-                tasks[name], = cluster.submit("-e", "LEDGER=" + ledger.path, *options, "sh", "-c", once, name)
+            for name, options in (
+                ("requeue", ["-r1"]),
+                ("fail", ["--on-lost=fail"]),
+                ("hold", ["--on-lost=hold"]),
+                ("overlap", ["--non-exclusive"]),
+                ("once", ["--at-most-once"]),
+            ):
+                (tasks[name],) = cluster.submit("-e", "LEDGER=" + ledger.path, *options, "sh", "-c", once, name)
             cluster.wait(lambda: len(ledger.lines()) == 5, 20, "all run")
             coordinator = cluster.coordinator_pid("w1")
             killed = time.monotonic()
@@ -125,7 +143,9 @@ class Retries(unittest.TestCase):
             self.assertEqual(cluster.result(tasks["overlap"])["state"], "done")
             for name in ("fail", "once"):
                 result = cluster.result(tasks[name])
-                self.assertEqual((result["state"], result["reason"], result["task"]["argv"][3]), ("lost", "worker lost", name))
+                self.assertEqual(
+                    (result["state"], result["reason"], result["task"]["argv"][3]), ("lost", "worker lost", name)
+                )
             self.assertGreater(time.monotonic() - killed, stories.LOST_AFTER_S)
             result = cluster.result(tasks["requeue"])
             self.assertEqual((result["state"], [end[:2] for end in attempts_of(result)]), ("done", [(1, "lost")]))
@@ -133,7 +153,9 @@ class Retries(unittest.TestCase):
             done = cluster.zkq("release", tasks["hold"])
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertEqual(cluster.result(tasks["hold"])["state"], "done")
-            self.assertEqual(sorted(words[1] for words in ledger.lines() if words[0] == "2"), ["hold", "overlap", "requeue"])
+            self.assertEqual(
+                sorted(words[1] for words in ledger.lines() if words[0] == "2"), ["hold", "overlap", "requeue"]
+            )
             cluster.judge(list(tasks.values()), {"done", "lost"})
 
     def test_drain_uses_no_retry(self):
@@ -144,7 +166,9 @@ class Retries(unittest.TestCase):
             worker = cluster.worker("w1", 2, extra=("--drain-deadline=200ms",))
             cluster.ready(1)
             script = 'echo "$ZKQ_ATTEMPT" >> "$LEDGER"; test "$ZKQ_ATTEMPT" -gt 1 || exec sleep 1000; exit $((3 - ZKQ_ATTEMPT))'
-            one, = cluster.submit("-e", "LEDGER=" + ledger.path, "-r1", "--retry-delay=0", "--kill-grace=1s", "sh", "-c", script)
+            (one,) = cluster.submit(
+                "-e", "LEDGER=" + ledger.path, "-r1", "--retry-delay=0", "--kill-grace=1s", "sh", "-c", script
+            )
             cluster.wait(ledger.lines, 20, "it runs")
             worker.terminate()
             cluster.worker("w2", 2)

@@ -33,7 +33,7 @@ class Services(unittest.TestCase):
             cluster.dispatcher("d1")
             first = cluster.worker("w1")
             cluster.ready(1)
-            service, = cluster.submit("--restart=always", "--", "sh", "-c", LOCKING, "sh", ledger.path)
+            (service,) = cluster.submit("--restart=always", "--", "sh", "-c", LOCKING, "sh", ledger.path)
             expect("locked w1")
             second = cluster.worker("w2")
             cluster.ready(2)
@@ -60,9 +60,20 @@ class Services(unittest.TestCase):
             cluster.ready(1)
             output = Ledger(cluster.folder, "output")
             with open(output.path, "w", encoding="ascii") as file, subprocess.Popen(
-                    cluster.program("zkq") + ["run", "--restart=always", "--retry-max-delay=50ms", "--", "sh", "-c",
-                                              "echo $ZKQ_ID $ZKQ_ATTEMPT; exit 1"],
-                    stdin=subprocess.DEVNULL, stdout=file, env=cluster.environment) as run:
+                cluster.program("zkq")
+                + [
+                    "run",
+                    "--restart=always",
+                    "--retry-max-delay=50ms",
+                    "--",
+                    "sh",
+                    "-c",
+                    "echo $ZKQ_ID $ZKQ_ATTEMPT; exit 1",
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                env=cluster.environment,
+            ) as run:
                 try:
                     cluster.wait(lambda: len(output.lines()) >= 25, 60, "the output of 25 attempts")
                     self.assertNotIn("keep failing", cluster.zkq("worker", "list").stdout)
@@ -73,7 +84,7 @@ class Services(unittest.TestCase):
             self.assertEqual(attempts, sorted(set(attempts)))
             self.assertEqual(cluster.result(service)["state"], "cancelled")
             kept = {name.partition(".")[0] for name in os.listdir("%s/logs/%s" % (worker.state_dir, service))}
-            self.assertIn(len(kept), (9, 10))       # the last attempt may have been cancelled before it wrote
+            self.assertIn(len(kept), (9, 10))  # the last attempt may have been cancelled before it wrote
             refused = cluster.zkq("cron", "set", "nightly", "--at=@daily", "--restart=always", "--", "true")
             self.assertNotEqual(refused.returncode, 0)
             self.assertIn("a schedule cannot run it", refused.stderr)

@@ -23,7 +23,9 @@ def wait_blocked(pid, states):
 
 # The kernel holds the lock of a pipe while splice(2) waits for data to write to it. The line on standard error makes
 # the worker read the task's output. The alarm lets a failed test clean up a worker that is blocked by the lock.
-SPLICE = WAIT_BLOCKED + """
+SPLICE = (
+    WAIT_BLOCKED
+    + """
 import os, signal, socket, sys
 quiet, other = socket.socketpair()
 child = os.fork()
@@ -35,9 +37,12 @@ os.write(2, b"a line\\n")
 open(sys.argv[1], "w").close()
 time.sleep(1000)
 """
+)
 
 # Leaves an orphan that has the mark of no task and waits for the lock of a pipe, where SIGKILL does not reach it.
-STUCK_ORPHAN = WAIT_BLOCKED + """
+STUCK_ORPHAN = (
+    WAIT_BLOCKED
+    + """
 import os, resource, signal, socket, sys
 RLIMIT_LOCKS = 10
 reader, writer = os.pipe()
@@ -55,6 +60,7 @@ quiet, other = socket.socketpair()
 signal.alarm(120)
 os.splice(quiet.fileno(), writer, 1)
 """
+)
 
 # Records its process id, and keeps the worker writing output.
 TALK = 'echo $$ >> "$0"; while :; do echo line; sleep 0.2; done'
@@ -70,24 +76,27 @@ class Blocked(unittest.TestCase):
     def start_talking(self, cluster, name, *options):
         """Returns the id of the task and of its process."""
         ledger = Ledger(cluster.folder, name)
-        task, = cluster.submit(*options, "--", "sh", "-c", TALK, ledger.path)
+        (task,) = cluster.submit(*options, "--", "sh", "-c", TALK, ledger.path)
         cluster.wait(ledger.lines, 20, "task %s runs" % name)
         return task, int(ledger.lines()[0][0])
 
     def test_frozen_state_directory(self):
-        with diskimage.mounted() as disk, Cluster(session_s=4, lost_after_s=10) as cluster, \
-                Forwarder(cluster.ensemble.address) as proxy:
+        with diskimage.mounted() as disk, Cluster(session_s=4, lost_after_s=10) as cluster, Forwarder(
+            cluster.ensemble.address
+        ) as proxy:
             cluster.dispatcher("d1")
-            cluster.worker("w1", 4, hosts=proxy.endpoint + cluster.ensemble.chroot, extra=("--state-dir=%s/state" % disk,))
+            cluster.worker(
+                "w1", 4, hosts=proxy.endpoint + cluster.ensemble.chroot, extra=("--state-dir=%s/state" % disk,)
+            )
             cluster.ready(1)
             ledger = Ledger(cluster.folder)
             # The work is done by a child of the main process, which does not die with the runner.
-            exclusive, = cluster.submit("--", "sh", "-c", 'sh -c "$0" sh "$1"; true', BEAT, ledger.path)
+            (exclusive,) = cluster.submit("--", "sh", "-c", 'sh -c "$0" sh "$1"; true', BEAT, ledger.path)
             cluster.wait(ledger.lines, 20, "the task beats")
             cancelled, cancelled_pid = self.start_talking(cluster, "cancelled")
             limited, limited_pid = self.start_talking(cluster, "limited", "--time-limit=8s")
             with diskimage.frozen(disk):
-                unstarted, = cluster.submit("true")
+                (unstarted,) = cluster.submit("true")
                 cluster.wait(lambda: worker_state(cluster, "w1") == "unhealthy", 30, "the worker is unhealthy")
                 done = cluster.zkq("cancel", "--timeout=60s", cancelled)
                 self.assertEqual(done.returncode, 0, done.stderr)
@@ -98,7 +107,9 @@ class Blocked(unittest.TestCase):
                 self.assertEqual(cluster.result(unstarted, 60)["worker"], "w2")
                 self.assertEqual({line[1] for line in ledger.lines()}, {"w1"}, "a running task stays on its worker")
                 proxy.cut()
-                cluster.wait(lambda: [line[1] for line in ledger.lines()].count("w2") > 50, 60, "the other worker runs it")
+                cluster.wait(
+                    lambda: [line[1] for line in ledger.lines()].count("w2") > 50, 60, "the other worker runs it"
+                )
             proxy.forward()
             cluster.wait(lambda: worker_state(cluster, "w1") == "up", 90, "the worker is healthy again")
             cluster.wait(lambda: not stories.processes_in(cluster.folder + "/work-w1"), 30, "the first copy is gone")
@@ -117,9 +128,9 @@ class Blocked(unittest.TestCase):
             cluster.worker("w1", 3)
             cluster.ready(1)
             blocking = cluster.folder + "/blocking"
-            task, = cluster.submit("--kill-grace=1s", "--", sys.executable, "-c", script, blocking)
+            (task,) = cluster.submit("--kill-grace=1s", "--", sys.executable, "-c", script, blocking)
             cluster.wait(lambda: os.path.exists(blocking), 30, "the task blocks")
-            limited, = cluster.submit("--time-limit=2s", "sleep", "1000")
+            (limited,) = cluster.submit("--time-limit=2s", "sleep", "1000")
             self.assertEqual(cluster.result(limited)["state"], "timeout")
             done = cluster.zkq("run", "--timeout=30s", "echo", "other")
             self.assertEqual((done.returncode, done.stdout), (0, "other\n"), done.stderr)

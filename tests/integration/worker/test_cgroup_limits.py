@@ -67,9 +67,15 @@ def modules(release):
     """The lines that load what the network needs, each module after those that it needs."""
     lines = []
     for name in ("virtio_pci", "virtio_net"):
-        shown = subprocess.run([shutil.which("modprobe", path=TOOLS), "-S", release, "--show-depends", name], capture_output=True,
-                               text=True, check=True).stdout
-        lines += [line.strip() for line in shown.splitlines() if line.startswith("insmod ") and line.strip() not in lines]
+        shown = subprocess.run(
+            [shutil.which("modprobe", path=TOOLS), "-S", release, "--show-depends", name],
+            capture_output=True,
+            text=True,
+            check=True,
+        ).stdout
+        lines += [
+            line.strip() for line in shown.splitlines() if line.startswith("insmod ") and line.strip() not in lines
+        ]
     return lines
 
 
@@ -103,19 +109,55 @@ def boot(cluster):
     worker = cluster.program("zkq-worker")[-1]
     load = modules(release)
     options = "--zk=10.0.2.2:%d --root=%s --session-timeout=%gs --lost-after=%gs" % (
-        cluster.ensemble.servers[0].port, cluster.root, cluster.session_s, cluster.lost_after_s)
-    files = {"init": (INIT % {"modules": "\n".join(load), "options": options}).encode(), "bin/sh": "busybox",
-             "etc/passwd": b"root:x:0:0::/:/bin/sh\nzkq-worker:x:100:100::/home:/bin/sh\n", "etc/group": b"root:x:0:\nzkq-worker:x:100:\n",
-             "proc": None, "sys": None, "dev": None, "home": None, "tmp": None}
+        cluster.ensemble.servers[0].port,
+        cluster.root,
+        cluster.session_s,
+        cluster.lost_after_s,
+    )
+    files = {
+        "init": (INIT % {"modules": "\n".join(load), "options": options}).encode(),
+        "bin/sh": "busybox",
+        "etc/passwd": b"root:x:0:0::/:/bin/sh\nzkq-worker:x:100:100::/home:/bin/sh\n",
+        "etc/group": b"root:x:0:\nzkq-worker:x:100:\n",
+        "proc": None,
+        "sys": None,
+        "dev": None,
+        "home": None,
+        "tmp": None,
+    }
     copies = {path: path for path in [line.split()[1] for line in load] + libraries(worker)}
     for target, source in {**copies, "bin/busybox": shutil.which("busybox"), "bin/zkq-worker": worker}.items():
         with open(source, "rb") as file:
             files[target] = file.read()
     pack(cluster.folder + "/initramfs", files)
-    guest = Daemon("guest", [
-        "qemu-system-x86_64", "-accel", "tcg", "-m", "2048", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio",
-        "-netdev", "user,id=net", "-device", "virtio-net-pci,netdev=net,romfile=", "-kernel", image,
-        "-initrd", cluster.folder + "/initramfs", "-append", "console=ttyS0 loglevel=4 panic=-1 no_timer_check"], cluster.environment, cluster.folder)
+    guest = Daemon(
+        "guest",
+        [
+            "qemu-system-x86_64",
+            "-accel",
+            "tcg",
+            "-m",
+            "2048",
+            "-nodefaults",
+            "-no-reboot",
+            "-display",
+            "none",
+            "-serial",
+            "stdio",
+            "-netdev",
+            "user,id=net",
+            "-device",
+            "virtio-net-pci,netdev=net,romfile=",
+            "-kernel",
+            image,
+            "-initrd",
+            cluster.folder + "/initramfs",
+            "-append",
+            "console=ttyS0 loglevel=4 panic=-1 no_timer_check",
+        ],
+        cluster.environment,
+        cluster.folder,
+    )
     cluster.daemons.append(guest)
     return guest
 
@@ -137,12 +179,25 @@ class Guest(unittest.TestCase):
             takes = "dd if=/dev/zero of=/dev/null count=1 bs=%dM"
             # Each of these two holds 40 MiB until somebody reads what it writes.
             pair = "dd if=/dev/zero count=1 bs=40M | sleep 100"
-            small, large, child, together, after = cluster.submit_many([{"argv": argv, "resources": {"mem": LIMIT}} for argv in (
-                (takes % 32).split(), (takes % 200).split(), ["sh", "-c", takes % 200 + "; sleep 100"],
-                ["sh", "-c", "%s & %s" % (pair, pair)], ["true"])])
+            small, large, child, together, after = cluster.submit_many(
+                [
+                    {"argv": argv, "resources": {"mem": LIMIT}}
+                    for argv in (
+                        (takes % 32).split(),
+                        (takes % 200).split(),
+                        ["sh", "-c", takes % 200 + "; sleep 100"],
+                        ["sh", "-c", "%s & %s" % (pair, pair)],
+                        ["true"],
+                    )
+                ]
+            )
             for one in (large, child, together):
                 result = cluster.result(one, 40)
-                self.assertEqual((result["state"], result.get("reason_code"), result.get("signal")), ("failed", "OutOfMemory", 9), result)
+                self.assertEqual(
+                    (result["state"], result.get("reason_code"), result.get("signal")),
+                    ("failed", "OutOfMemory", 9),
+                    result,
+                )
                 self.assertIn("out of memory", cluster.zkq("show", one).stdout)
             for one in (small, after):
                 self.assertEqual(cluster.result(one)["state"], "done")

@@ -6,19 +6,23 @@ import unittest
 from harness import conditions
 from harness.stories import Cluster, Ledger
 
-PRIVATE_DEV = ("mount -t tmpfs -o mode=755 none /mnt && cp -a /dev/null /dev/urandom /mnt && mount --bind /mnt /dev && "
-               'mount -t tmpfs none /sys/class && (cd /dev && %s) && exec "$@"')
+PRIVATE_DEV = (
+    "mount -t tmpfs -o mode=755 none /mnt && cp -a /dev/null /dev/urandom /mnt && mount --bind /mnt /dev && "
+    'mount -t tmpfs none /sys/class && (cd /dev && %s) && exec "$@"'
+)
 NVIDIA = "for name in nvidia2 nvidia5 nvidiactl nvidia-uvm; do cp -a null $name; done"
 # Node 0 is the CPU, and the render device of node 2 is not accessible.
-AMD = ("mkdir dri && for name in kfd dri/renderD128 dri/renderD130; do cp -a null $name; done && n=0 && "
-       "for minor in 0 128 129 130; do node=/sys/class/kfd/kfd/topology/nodes/$n; n=$((n + 1)); mkdir -p $node; "
-       "printf 'simd_count 4\\ndrm_render_minor %d\\nhive_id 0\\n' $minor > $node/properties; done")
+AMD = (
+    "mkdir dri && for name in kfd dri/renderD128 dri/renderD130; do cp -a null $name; done && n=0 && "
+    "for minor in 0 128 129 130; do node=/sys/class/kfd/kfd/topology/nodes/$n; n=$((n + 1)); mkdir -p $node; "
+    "printf 'simd_count 4\\ndrm_render_minor %d\\nhive_id 0\\n' $minor > $node/properties; done"
+)
 PRINT = 'echo "cuda=${CUDA_VISIBLE_DEVICES-unset} rocr=${ROCR_VISIBLE_DEVICES-unset}"'
 
 
 class Machines(Cluster):
-    devices = "true"    # shell command that creates the devices of the next worker
-    variables = ""      # its NAME=VALUE settings
+    devices = "true"  # shell command that creates the devices of the next worker
+    variables = ""  # its NAME=VALUE settings
 
     def program(self, name):
         prefix = ["unshare", "-m", "sh", "-c", PRIVATE_DEV % self.devices, "sh", "env", *self.variables.split()]
@@ -58,8 +62,9 @@ class Gpus(unittest.TestCase):
             self.assertEqual(cluster.visible("none", *submitted), "cuda=1 rocr=1")
             for worker, second in (("nvidia", "cuda=1 rocr=1"), ("amd", "cuda=0 rocr=1")):
                 first = Ledger(cluster.folder, worker)
-                task, = cluster.submit("--where=worker==" + worker, "--gpus=1", "--shell",
-                                       "%s > %s; exec sleep 1000" % (PRINT, first.path))
+                (task,) = cluster.submit(
+                    "--where=worker==" + worker, "--gpus=1", "--shell", "%s > %s; exec sleep 1000" % (PRINT, first.path)
+                )
                 self.assertEqual(cluster.wait(first.lines, 30, "the first task runs"), [["cuda=0", "rocr=0"]])
                 self.assertEqual(cluster.visible(worker, "--gpus=1"), second)
                 cluster.zkq("cancel", task)

@@ -15,11 +15,13 @@ from harness.zkserver import wait_until
 
 WAIT_S = 120
 # Each runs a command line as anna. Tasks run as root in the queue "root", and as zkq-task in the queue "default".
-LOGINS = {"su": ("root", "su anna -c"),
-          "su-login": ("root", "su - anna -c"),
-          "runuser": ("root", "runuser -l anna -c"),
-          "sudo-login": ("default", "sudo -i -u anna sh -c"),
-          "sudo-su": ("default", "sudo su - anna -c")}
+LOGINS = {
+    "su": ("root", "su anna -c"),
+    "su-login": ("root", "su - anna -c"),
+    "runuser": ("root", "runuser -l anna -c"),
+    "sudo-login": ("default", "sudo -i -u anna sh -c"),
+    "sudo-su": ("default", "sudo su - anna -c"),
+}
 CONFIG = """[zookeeper]
 zk = %s
 [worker]
@@ -47,13 +49,19 @@ done
 class Mounts(unittest.TestCase):
     def test_tasks_share_the_mounts_of_the_machine(self):
         conditions.use_private_mounts()
-        subprocess.run("mount -t tmpfs -o mode=755 none /run && mkdir -p /run/systemd/system /run/systemd/seats && "
-                       "mount --make-rshared /", shell=True, check=True)
+        subprocess.run(
+            "mount -t tmpfs -o mode=755 none /run && mkdir -p /run/systemd/system /run/systemd/seats && "
+            "mount --make-rshared /",
+            shell=True,
+            check=True,
+        )
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
-            self.assertEqual(cluster.zkq("run", "readlink", "/proc/self/ns/mnt").stdout.strip(), os.readlink("/proc/self/ns/mnt"))
+            self.assertEqual(
+                cluster.zkq("run", "readlink", "/proc/self/ns/mnt").stdout.strip(), os.readlink("/proc/self/ns/mnt")
+            )
 
 
 @stories.slow
@@ -69,7 +77,8 @@ class Logind(unittest.TestCase):
         with nspawn.Machine() as machine:
             self.machine = machine
             machine.start_logind()
-            machine.run("""set -e
+            machine.run(
+                """set -e
                 useradd -m anna
                 echo 'zkq-task ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/zkq
                 echo "127.0.0.1 $(hostname)" >>/etc/hosts
@@ -83,7 +92,9 @@ class Logind(unittest.TestCase):
                 zkq ping --wait
                 zkq queue create root
                 systemd-run -q su - anna -c 'work session 1'
-                """ % (shlex.quote(WORK), shlex.quote(CONFIG % (machine.install(), settings))))
+                """
+                % (shlex.quote(WORK), shlex.quote(CONFIG % (machine.install(), settings)))
+            )
             self.wait_started(["session"])
             self.assertRegex(self.read("/proc/%s/cgroup" % self.pids("session")[0]), r"session-\w+\.scope")
             try:
@@ -112,24 +123,40 @@ class Logind(unittest.TestCase):
         tasks = {}
         for way, (queue, login) in LOGINS.items():
             name = "%s-%s" % (prefix, way)
-            tasks[name] = self.machine.run("""zkq submit --queue=%s --kill-grace=1s %s --shell '%s "work %s $ZKQ_ATTEMPT"'"""
-                                           % (queue, options, login, name)).strip()
+            tasks[name] = self.machine.run(
+                """zkq submit --queue=%s --kill-grace=1s %s --shell '%s "work %s $ZKQ_ATTEMPT"'"""
+                % (queue, options, login, name)
+            ).strip()
         self.wait_started(tasks)
         return tasks
 
     def wait_started(self, names, attempt=1):
-        wait_until(lambda: all(len(self.pids(name, attempt)) == 3 for name in names), WAIT_S, "attempt %d runs" % attempt)
+        wait_until(
+            lambda: all(len(self.pids(name, attempt)) == 3 for name in names), WAIT_S, "attempt %d runs" % attempt
+        )
 
     def wait_beating(self, names):
         """Waits until all three processes of each name have written three more heartbeats."""
         seen = {name: len(self.beats(name)) for name in names}
-        wait_until(lambda: all(self.beats(name)[seen[name]:].count((1, pid)) >= 3 for name in names for pid in self.pids(name)),
-                   WAIT_S, "heartbeats of %s" % list(names))
+        wait_until(
+            lambda: all(
+                self.beats(name)[seen[name] :].count((1, pid)) >= 3 for name in names for pid in self.pids(name)
+            ),
+            WAIT_S,
+            "heartbeats of %s" % list(names),
+        )
 
     def wait_marked(self, names):
         """Waits until the worker has restored the marks, which the login has reset."""
-        wait_until(lambda: all(re.search(r"Max file locks +\d{19}", self.read("/proc/%d/limits" % pid))
-                               for name in names for pid in self.pids(name)), WAIT_S, "the processes are marked")
+        wait_until(
+            lambda: all(
+                re.search(r"Max file locks +\d{19}", self.read("/proc/%d/limits" % pid))
+                for name in names
+                for pid in self.pids(name)
+            ),
+            WAIT_S,
+            "the processes are marked",
+        )
 
     def survivors(self, names):
         return [(name, pid) for name in names for pid in self.pids(name) if self.read("/proc/%d/cmdline" % pid)]
@@ -164,10 +191,14 @@ class Logind(unittest.TestCase):
     def test_runner_killed(self):
         """Tasks die with the runner, but the work that they have passed to systemd does not."""
         with self.boot() as machine:
-            machine.run("printf '[Service]\\nExecStart=work unit 1\\n' >/run/systemd/system/work.service\n"
-                        "zkq run -- sudo su - -c 'systemctl start work && systemd-run work transient 1'")
+            machine.run(
+                "printf '[Service]\\nExecStart=work unit 1\\n' >/run/systemd/system/work.service\n"
+                "zkq run -- sudo su - -c 'systemctl start work && systemd-run work transient 1'"
+            )
             self.wait_started(["unit", "transient"])
-            self.assertEqual(machine.run("zkq run -q -Q root readlink /proc/self/ns/mnt"), machine.run("readlink /proc/1/ns/mnt"))
+            self.assertEqual(
+                machine.run("zkq run -q -Q root readlink /proc/self/ns/mnt"), machine.run("readlink /proc/1/ns/mnt")
+            )
             tasks = self.submit("task")
             # This login ends at once, so nothing shows which task has started its daemons.
             machine.run("""zkq submit -Q root --shell 'su - anna -c "setsid -f work left $ZKQ_ATTEMPT"; sleep 1000'""")
@@ -185,11 +216,13 @@ class Logind(unittest.TestCase):
         """Only w1 loses ZooKeeper. It kills the tasks, which it cannot pause, before they start on w2."""
         with self.boot("lost-after = 12s") as machine:
             tasks = self.submit("task")
-            machine.run("""set -e
+            machine.run(
+                """set -e
                 cp /etc/zkq/zkq.conf /etc/zkq/w2.conf
                 systemd-run -q -p Delegate=yes zkq-worker -c /etc/zkq/w2.conf --name=w2 --http-address=127.0.0.1:0
                 sed -i 's/^zk = .*/zk = 127.0.0.1:1/' /etc/zkq/zkq.conf
-                systemctl restart --no-block zkq-worker""")
+                systemctl restart --no-block zkq-worker"""
+            )
             self.wait_started(tasks, 2)
             self.assertEqual(self.survivors(tasks), [])
             self.assertIn("cannot be paused", machine.run("journalctl -u zkq-runner"))

@@ -115,7 +115,7 @@ class Descriptors(unittest.TestCase):
             worker = start(cluster, 100)
             worker.signal(signal.SIGHUP)
             ledger = Ledger(cluster.folder)
-            script = 'echo out; echo err >&2; echo 1 >> $0; until [ -e $0.go ]; do sleep 0.1; done; echo -1 >> $0'
+            script = "echo out; echo err >&2; echo 1 >> $0; until [ -e $0.go ]; do sleep 0.1; done; echo -1 >> $0"
             ids = cluster.submit_many([{"argv": ["sh", "-c", script, ledger.path], "cpus": 0.1}] * 30)
             cluster.wait(lambda: len(ledger.lines()) >= 9, 60, "nine tasks run")
             self.assertIn("offering 9 of 100 slots", worker.log())

@@ -12,10 +12,17 @@ from harness.stories import Cluster, Ledger, running
 def family(ledger, then):
     """A task with a daemonised grandchild: its own session, no parent left, an empty environment. Both write their
     pids."""
-    return {"argv": ["sh", "-c",
-                     'setsid -f env -i sh -c \'echo grandchild $$ "$2" >> "$1"; exec sleep 1000\' sh "$1" "$ZKQ_ATTEMPT" '
-                     '</dev/null >/dev/null 2>&1; until grep -q "grandchild .* $ZKQ_ATTEMPT" "$1"; do sleep 0.01; done; '
-                     'echo task $$ "$ZKQ_ATTEMPT" >> "$1"; ' + then, "sh", ledger.path]}
+    return {
+        "argv": [
+            "sh",
+            "-c",
+            'setsid -f env -i sh -c \'echo grandchild $$ "$2" >> "$1"; exec sleep 1000\' sh "$1" "$ZKQ_ATTEMPT" '
+            '</dev/null >/dev/null 2>&1; until grep -q "grandchild .* $ZKQ_ATTEMPT" "$1"; do sleep 0.01; done; '
+            'echo task $$ "$ZKQ_ATTEMPT" >> "$1"; ' + then,
+            "sh",
+            ledger.path,
+        ]
+    }
 
 
 class Orphans(unittest.TestCase):
@@ -24,7 +31,7 @@ class Orphans(unittest.TestCase):
         cluster.dispatcher("d1")
         worker = cluster.worker("w1", slots)
         cluster.ready(1)
-        one, = cluster.submit_many([family(ledger, then)])
+        (one,) = cluster.submit_many([family(ledger, then)])
         cluster.wait(lambda: len(ledger.lines()) >= 2, 20, "task and grandchild run")
         return ledger, worker, one
 

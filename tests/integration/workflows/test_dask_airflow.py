@@ -26,10 +26,18 @@ PREFIX = os.environ.get("ZKQ_TEST_TOOLS", "")
 class PythonWorkflow(test_snakemake.Workflow):
     def setUp(self):
         super().setUp()
-        self.environment.update(PATH="%s/bin:%s" % (PREFIX, self.environment["PATH"]), HOME=self.cluster.folder,
-                                PYTHONPATH=stories.OPTIONS.build + "/python")
-        self.web_command = ["zkq", "web", "--http-address=127.0.0.1:%d" % free_port("127.0.0.1"), "--allow-actions",
-                            "--link-key-file=%s/link-key" % self.cluster.folder]
+        self.environment.update(
+            PATH="%s/bin:%s" % (PREFIX, self.environment["PATH"]),
+            HOME=self.cluster.folder,
+            PYTHONPATH=stories.OPTIONS.build + "/python",
+        )
+        self.web_command = [
+            "zkq",
+            "web",
+            "--http-address=127.0.0.1:%d" % free_port("127.0.0.1"),
+            "--allow-actions",
+            "--link-key-file=%s/link-key" % self.cluster.folder,
+        ]
 
     def web_link(self):
         """Returns the URL with its key, and leaves the server stopped."""
@@ -84,10 +92,21 @@ tasks = zkq.Client()
     def setUp(self):
         super().setUp()
         os.makedirs(self.cluster.folder + "/.config/dask")
-        self.write("../.config/dask/test.json", json.dumps({
-            "distributed": {"deploy": {"lost-worker-timeout": "10m"}},     # a restart is slow on a loaded machine
-            "jobqueue": {"zkq": {"scheduler-options": {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"},
-                                 "local-directory": self.cluster.folder, "worker-extra-args": ["--no-dashboard"]}}}))
+        self.write(
+            "../.config/dask/test.json",
+            json.dumps(
+                {
+                    "distributed": {"deploy": {"lost-worker-timeout": "10m"}},  # a restart is slow on a loaded machine
+                    "jobqueue": {
+                        "zkq": {
+                            "scheduler-options": {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"},
+                            "local-directory": self.cluster.folder,
+                            "worker-extra-args": ["--no-dashboard"],
+                        }
+                    },
+                }
+            ),
+        )
 
     def python(self, program):
         self.write("program.py", self.PROLOGUE + textwrap.dedent(program))
@@ -103,7 +122,9 @@ tasks = zkq.Client()
         self.assertIn("[1, 2]\n", self.finish(self.start("python", "program.py"), 0))
 
     def test_scale_and_adapt(self):
-        output = self.finish(self.python("""
+        output = self.finish(
+            self.python(
+                """
             cluster, client = start(walltime="01:30:00", task_options={"env": {"COLOUR": "red"}, "cwd": "/"})
             cluster.scale(5)
             client.wait_for_workers(4)
@@ -121,12 +142,17 @@ tasks = zkq.Client()
             wait(lambda: not tasks.tasks())
             client.close()
             cluster.close()
-            """), 0)
+            """
+            ),
+            0,
+        )
         self.assertNotIn("Dask worker", output)
 
     def test_killed_and_cancelled_workers(self):
         """zkq restarts a killed worker. Dask reports a cancelled one, and adaptive scaling replaces it."""
-        output = self.finish(self.python("""
+        output = self.finish(
+            self.python(
+                """
             cluster, client = start(n_workers=1)
             client.wait_for_workers(1)
             (first, _, worker, nanny), = workers(client).values()
@@ -143,18 +169,28 @@ tasks = zkq.Client()
             client.close()
             cluster.close()
             assert not tasks.tasks()
-            """), 0)
+            """
+            ),
+            0,
+        )
         self.assertRegex(output, "Dask worker .* ended in the state cancelled")
 
     def test_worker_cannot_start(self):
-        output = self.finish(self.python("""
+        output = self.finish(
+            self.python(
+                """
             cluster, client = start(n_workers=1, python="/no/such/python")
             wait(lambda: tasks.tasks(states=["failed"]) and not cluster.workers)
-            """), 0)
+            """
+            ),
+            0,
+        )
         self.assertRegex(output, "Dask worker .* failed.*/no/such/python")
 
     def test_refused_submission_is_raised(self):
-        output = self.finish(self.python("""
+        output = self.finish(
+            self.python(
+                """
             import concurrent.futures, unittest
             raises = unittest.TestCase().assertRaises
             raises(zkq.NotFound, start, queue="nowhere")
@@ -168,7 +204,10 @@ tasks = zkq.Client()
                 raises(FileNotFoundError, client.wait_for_workers, 1)
                 raises(concurrent.futures.CancelledError, future.result)
                 print("all have raised")
-            """), 0)
+            """
+            ),
+            0,
+        )
         self.assertRegex(output, "cannot submit Dask worker .*data")
         self.assertIn("all have raised", output)
 
@@ -222,7 +261,9 @@ tasks = zkq.Client()
         self.assertNotIn("Dask worker", self.finish(self.python(program % (100000, True)), 0))
 
     def test_missing_module_fails_the_call(self):
-        output = self.finish(self.python("""
+        output = self.finish(
+            self.python(
+                """
             import dask, sys, types
             sys.modules["nowhere"] = module = types.ModuleType("nowhere")
             exec("def answer(): return 42", vars(module))
@@ -230,11 +271,16 @@ tasks = zkq.Client()
             cluster, client = start(n_workers=1)
             assert client.submit(module.answer).exception()
             assert client.submit(abs, -1).result() == 1
-            """), 0)
+            """
+            ),
+            0,
+        )
         self.assertRegex(output, "Dask worker .*No module named 'nowhere'")
 
     def test_adapt_replaces_every_ended_job(self):
-        self.finish(self.python("""
+        self.finish(
+            self.python(
+                """
             cluster, client = start(walltime=0.1, job_script_prologue=["exec sleep 600"])
             cluster.adapt(minimum=1, maximum=1, interval="1ms")
             wait(lambda: len(tasks.tasks(states=["timeout"])) >= 10)
@@ -248,10 +294,14 @@ tasks = zkq.Client()
             cluster.scale(1)
             cluster.loop.add_callback(cluster._lock.release)
             wait(lambda: tasks.tasks(name="held"))
-            """), 0)
+            """
+            ),
+            0,
+        )
 
     def test_outage_and_scale_in(self):
-        program = self.python("""
+        program = self.python(
+            """
             import dask
             dask.config.set({"distributed.deploy.lost-worker-timeout": "1s"})
             cluster, client = start(n_workers=1, client=zkq.Client(%r))
@@ -263,7 +313,9 @@ tasks = zkq.Client()
             wait(lambda: not cluster.workers)
             print("scaled", flush=True)
             wait(lambda: not tasks.tasks())
-            """ % self.web_link())
+            """
+            % self.web_link()
+        )
         self.wait_log(program, "cannot submit a Dask job at present")
         server = self.start_web()
         self.wait_started(1)
@@ -277,7 +329,8 @@ tasks = zkq.Client()
         self.finish(program, 0)
 
     def test_zookeeper_outage(self):
-        program = self.python("""
+        program = self.python(
+            """
             cluster, client = start(n_workers=1)
             client.wait_for_workers(1)
             print("connected", flush=True)
@@ -285,7 +338,8 @@ tasks = zkq.Client()
             cluster.scale(2)
             client.wait_for_workers(2)
             assert client.submit(abs, -1).result() == 1
-            """)
+            """
+        )
         self.wait_log(program, "connected\n")
         self.cluster.ensemble.halt()
         self.write("halted", "")
@@ -295,10 +349,12 @@ tasks = zkq.Client()
 
     def test_interrupt(self):
         """Ctrl-C cancels the running and the waiting tasks, even if the program never closes the cluster."""
-        program = self.python("""
+        program = self.python(
+            """
             cluster, client = start(n_workers=5)
             client.submit(os.system, "echo $ZKQ_ID >> '%s/started'; sleep 600" % os.getcwd()).result()
-            """)
+            """
+        )
         self.wait_started(1)
         os.killpg(program.pid, signal.SIGINT)
         self.finish(program, -signal.SIGINT)
@@ -307,6 +363,7 @@ tasks = zkq.Client()
 
 class Airflow(PythonWorkflow):
     """One test, because Airflow's scheduler and API server take long to start."""
+
     DAGS = """
 import os, zkq
 from datetime import timedelta
@@ -347,14 +404,22 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         port = free_port("127.0.0.1")
         self.address = "127.0.0.1:%d" % port
         settings = {
-            "CORE__DAGS_FOLDER": self.directory, "CORE__LOAD_EXAMPLES": "False", "CORE__PARALLELISM": "3",
-            "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False", "CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS": "True",
-            "API__HOST": "127.0.0.1", "API__PORT": str(port), "API__WORKERS": "1",
+            "CORE__DAGS_FOLDER": self.directory,
+            "CORE__LOAD_EXAMPLES": "False",
+            "CORE__PARALLELISM": "3",
+            "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
+            "CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS": "True",
+            "API__HOST": "127.0.0.1",
+            "API__PORT": str(port),
+            "API__WORKERS": "1",
             "API__BASE_URL": "http://" + self.address,
-            "CORE__EXECUTION_API_SERVER_URL": "http://%s/execution/" % self.address}
-        self.environment.update({"AIRFLOW__" + name: value for name, value in settings.items()},
-                                AIRFLOW_HOME=self.cluster.folder + "/airflow",
-                                AIRFLOW_CONN_ZKQ=json.dumps({"conn_type": "generic", "extra": {"timeout": 60}}))
+            "CORE__EXECUTION_API_SERVER_URL": "http://%s/execution/" % self.address,
+        }
+        self.environment.update(
+            {"AIRFLOW__" + name: value for name, value in settings.items()},
+            AIRFLOW_HOME=self.cluster.folder + "/airflow",
+            AIRFLOW_CONN_ZKQ=json.dumps({"conn_type": "generic", "extra": {"timeout": 60}}),
+        )
         self.environment["AIRFLOW_CONN_WEB"] = json.dumps({"conn_type": "generic", "extra": {"url": self.web_link()}})
         self.write("dags.py", "DIRECTORY = %r\n%s" % (self.directory, self.DAGS))
         self.write("example.py", example("from airflow.sdk"))
@@ -368,8 +433,11 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
 
     def api(self, path, body=None, method=None):
         request = urllib.request.Request(
-            "http://%s/api/v2/dags/%s" % (self.address, path), body and json.dumps(body).encode(), method=method,
-            headers={"Authorization": "Bearer " + self.token, "Content-Type": "application/json"})
+            "http://%s/api/v2/dags/%s" % (self.address, path),
+            body and json.dumps(body).encode(),
+            method=method,
+            headers={"Authorization": "Bearer " + self.token, "Content-Type": "application/json"},
+        )
         with urllib.request.urlopen(request, timeout=test_snakemake.SECONDS) as response:
             return json.loads(response.read() or "null")
 
@@ -380,6 +448,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         def has_ended():
             instance.update(self.api(dag + "/dagRuns/r1/taskInstances")["task_instances"][0])
             return instance["state"] in ("success", "failed") and instance["try_number"] >= try_number
+
         instance = {}
         self.wait(has_ended, "the task of %s has ended" % dag)
         self.assertEqual((instance["state"], instance["try_number"]), (state, try_number), self.log(dag, try_number))
@@ -402,8 +471,15 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         return self.started(dag)[0], int(self.read(dag + ".pids"))
 
     def test_operator(self):
-        for scenario in (self.check_example, self.check_retry_and_clear, self.check_restart,
-                         self.check_success_while_down, self.check_cancels, self.check_lost_reply, self.check_outages):
+        for scenario in (
+            self.check_example,
+            self.check_retry_and_clear,
+            self.check_restart,
+            self.check_success_while_down,
+            self.check_cancels,
+            self.check_lost_reply,
+            self.check_outages,
+        ):
             with self.subTest(scenario.__name__):
                 scenario()
         self.assertEqual(self.cluster.live(), [])
@@ -484,6 +560,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
     def check_outages(self):
         def wait_log(text, count=1):
             self.wait(lambda: self.log("outage", 1).count(text) >= count, "the log has '%s'" % text)
+
         self.trigger("outage")
         wait_log("cannot submit the task at present")
         server = self.start_web()

@@ -35,7 +35,8 @@ class Executor(test_snakemake.Workflow):
         self.assertTrue(program.alive(), program.log())
 
     def test_without_a_store(self):
-        program = self.start_program("""
+        program = self.start_program(
+            """
             open("large.py", "w").write(f"DATA = {os.urandom(99_000)!r}\\ndef f(): pass")
             import large
             with zkq.Executor() as executor:
@@ -50,20 +51,23 @@ class Executor(test_snakemake.Workflow):
                 assert sum(executor.map(len, [os.urandom(30_000) for _ in range(4)], chunksize=4)) == 120_000
                 pause("small")
                 assert executor.submit(len, large.DATA).result() == 99_000
-            """)
+            """
+        )
         self.reach(program, "small")
         self.cluster.store()
         self.write("small.go", "")
         self.assertRegex(self.finish(program, 0), r"\(large\).*zkq-store.*\nlen\(\).*zkq-store")
 
     def test_lost_value_is_computed_again(self):
-        program = self.start_program("""
+        program = self.start_program(
+            """
             zkq._tracker.RESTART_S = zkq._tracker.REBOOT_S = 0
             pause_before_download()
             call = lambda: (os.environ["ZKQ_WORKER"], os.urandom(10_000))
             futures = [zkq.Executor(mode=mode).submit(call) for mode in (None, "at-most-once")]
             assert futures[0].result()[0] == "w2" and isinstance(futures[1].exception(), zkq.OutputIncomplete)
-            """)
+            """
+        )
         self.wait(lambda: self.states() == ["done", "done"], "both calls have ended")
         self.worker.kill()
         self.cluster.worker("w2")
@@ -73,7 +77,8 @@ class Executor(test_snakemake.Workflow):
     def test_calls_wait_for_room_for_their_idempotency_keys(self):
         self.dispatcher.terminate()
         small = self.cluster.dispatcher("d2", extra=["--tree-memory=1M"])
-        program = self.start_program("""
+        program = self.start_program(
+            """
             client = zkq.Client()
             try:
                 while True:
@@ -89,7 +94,8 @@ class Executor(test_snakemake.Workflow):
                     time.sleep(0.05)
                 pause("full")
                 assert future.result() == 1
-            """)
+            """
+        )
         self.reach(program, "full")
         small.terminate()
         self.cluster.dispatcher("d3")
@@ -99,14 +105,18 @@ class Executor(test_snakemake.Workflow):
     @stories.slow
     def test_restarts_of_the_store_and_the_web_server(self):
         store, web = self.cluster.store(), Web(self.cluster, "--allow-actions")
-        program = self.start_program("""
+        program = self.start_program(
+            """
             zkq._outage.WARNING_INTERVAL_S = 0
             pause_before_download()
             data = os.urandom(3 << 20)
             with zkq.Executor(client=zkq.Client(sys.argv[1], auth=sys.argv[2])) as executor:
                 pause("connected")
                 assert executor.submit(bytes.lower, data).result() == data.lower()
-            """, web.url, web.token)
+            """,
+            web.url,
+            web.token,
+        )
         for step in "connected", "ended":
             self.reach(program, step)
             for daemon in [store, web] + [self.worker] * (step == "ended"):

@@ -19,12 +19,13 @@ SECONDS = 180
 def example(first_words, page="zkq-workflows.7.md"):
     """Returns the example of a manual page that starts with these words."""
     found, _ = manpages.samples_of(SOURCE + "/man/" + page)
-    text, = (sample.text for sample in found if sample.text.startswith(first_words))
+    (text,) = (sample.text for sample in found if sample.text.startswith(first_words))
     return text + "\n"
 
 
 class Workflow(unittest.TestCase):
     """A cluster with one worker of four slots, and a project directory from which a tool is run."""
+
     own_server = False
 
     def setUp(self):
@@ -84,8 +85,10 @@ class Workflow(unittest.TestCase):
 @stories.slow
 @unittest.skipUnless(shutil.which("snakemake"), "Snakemake is missing (apt-get install snakemake)")
 class Snakemake(Workflow):
-    SLOW = ('rule slow:\n    output: "{n}.out"\n    threads: 2\n    resources: mem_mb=500, runtime=90, zkq_options="--nice 7"\n'
-            '    shell: "touch {output}; echo $ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done"\n')
+    SLOW = (
+        'rule slow:\n    output: "{n}.out"\n    threads: 2\n    resources: mem_mb=500, runtime=90, zkq_options="--nice 7"\n'
+        '    shell: "touch {output}; echo $ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done"\n'
+    )
 
     def setUp(self):
         super().setUp()
@@ -107,11 +110,16 @@ class Snakemake(Workflow):
 
     def check_interrupted_job(self, interrupt):
         """The first task leaves half of its output. Snakemake must remove that before the job runs again."""
-        self.write("Snakefile", 'rule table:\n    output: "out"\n    shell: "trap \'\' TERM; echo first >> out; echo $ZKQ_ID >> started; '
-                   '[ $ZKQ_WORKER = w2 ] || sleep 1000; echo second >> out"\n')
+        self.write(
+            "Snakefile",
+            'rule table:\n    output: "out"\n    shell: "trap \'\' TERM; echo first >> out; echo $ZKQ_ID >> started; '
+            '[ $ZKQ_WORKER = w2 ] || sleep 1000; echo second >> out"\n',
+        )
         self.cluster.zkq("queue", "create", "other")
         worker = self.cluster.worker("doomed", queues="other")
-        snakemake = self.snakemake("--retries=1", "--default-resources", "zkq_queue=other", "zkq_options='--kill-grace 0'")
+        snakemake = self.snakemake(
+            "--retries=1", "--default-resources", "zkq_queue=other", "zkq_options='--kill-grace 0'"
+        )
         self.wait_started(1)
         interrupt(worker)
         self.cluster.worker("w2", queues="other")
@@ -126,9 +134,20 @@ class Snakemake(Workflow):
 
     def requested_memory(self, *arguments):
         """Returns the MiB that the task of each rule requests, and Snakemake's output."""
-        rules = {"plain": "", "grouped": 'group: "grouped"', "own": "resources: mem_mb=1500", "same": "resources: mem_mb=1000"}
-        self.write("Snakefile", "".join('rule %s:\n    output: "%s.out"\n    %s\n    shell: "echo ${{ZKQ_MEM-0}} > {output}"\n'
-                                        % (name, name, line) for name, line in rules.items()))
+        rules = {
+            "plain": "",
+            "grouped": 'group: "grouped"',
+            "own": "resources: mem_mb=1500",
+            "same": "resources: mem_mb=1000",
+        }
+        self.write(
+            "Snakefile",
+            "".join(
+                'rule %s:\n    output: "%s.out"\n    %s\n    shell: "echo ${{ZKQ_MEM-0}} > {output}"\n'
+                % (name, name, line)
+                for name, line in rules.items()
+            ),
+        )
         output = self.finish(self.snakemake(*rules, *arguments), 0)
         return {name: int(self.read(name + ".out")) >> 20 for name in rules}, output
 
@@ -178,10 +197,11 @@ class Snakemake(Workflow):
     def test_resources_and_cancel_from_outside(self):
         self.write("Snakefile", self.SLOW)
         snakemake = self.snakemake("1.out")
-        task_id, = self.wait_started(1)
+        (task_id,) = self.wait_started(1)
         task = self.definition(task_id)
-        self.assertEqual([task["cpus"], task["resources"], task["time_limit"], task["nice"]],
-                         [2, {"mem": 500 << 20}, 5400, 7])
+        self.assertEqual(
+            [task["cpus"], task["resources"], task["time_limit"], task["nice"]], [2, {"mem": 500 << 20}, 5400, 7]
+        )
         self.cancel(task_id)
         self.assertIn("CANCELLED", self.finish(snakemake, 1))
         self.assertFalse(self.exists("1.out"))
@@ -192,7 +212,7 @@ class Snakemake(Workflow):
             self.write("Snakefile", self.SLOW)
             self.environment["ZKQ_ZK"] = proxy.endpoint + self.cluster.ensemble.chroot
             snakemake = self.snakemake("1.out")
-            task_id, = self.wait_started(1)
+            (task_id,) = self.wait_started(1)
             proxy.cut()
             self.wait(lambda: "cannot reach ZooKeeper" in snakemake.log(), "a status query fails")
             self.write("go", "")
@@ -203,6 +223,12 @@ class Snakemake(Workflow):
         self.assertTrue(self.exists("1.out"))
         # The output of a job is no proof of success.
         self.write(".snakemake/zkq/slow/default.0.zzzzzzzzzzzz.log", "zkq: job succeeded\n")
-        unknown = subprocess.run([TOOLS + "/snakemake/zkq-snakemake-status", "default.0.zzzzzzzzzzzz"], cwd=self.directory,
-                                 env=self.cluster.environment, stdout=subprocess.PIPE, text=True, check=True)
+        unknown = subprocess.run(
+            [TOOLS + "/snakemake/zkq-snakemake-status", "default.0.zzzzzzzzzzzz"],
+            cwd=self.directory,
+            env=self.cluster.environment,
+            stdout=subprocess.PIPE,
+            text=True,
+            check=True,
+        )
         self.assertEqual(unknown.stdout, "failed\n")
