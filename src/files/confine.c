@@ -19,7 +19,6 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
-#include "files/manifest.h"
 
 #define FD_PATH_SIZE sizeof "/proc/self/fd/2147483647"
 
@@ -155,10 +154,27 @@ confine_is_protected(const char *name, bool at_top)
 }
 
 bool
+confine_is_trash(const char *path)
+{
+	for (const char *name = path; name; name = strchr(name, '/')) {
+		name += name[0] == '/';
+		if (strncasecmp(name, TRASH_NAME, strlen(TRASH_NAME)) != 0)
+			continue;
+		const char *end = name + strlen(TRASH_NAME);
+
+		if (*end == '-')
+			end += 1 + strspn(end + 1, "0123456789");
+		if (*end == '/' || *end == '\0')
+			return true;
+	}
+	return false;
+}
+
+bool
 confine_is_in_trash(int fd)
 {
 	char *real = locate_file(fd);
-	const bool found = path_is_trash(real);
+	const bool found = confine_is_trash(real);
 
 	free(real);
 	return found;

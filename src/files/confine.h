@@ -14,6 +14,7 @@
 
 #define CONFINE_OUTSIDE "outside the current directory and those that the command line names"
 #define CONFINE_HINT "if you trust the file, add --trust-file"
+#define TRASH_NAME ".zkq-trash" /* see cli/returned/trash.h; no manifest has a path in it */
 
 /* Appends the file that path leads to, unless it is missing or is "/", below which the whole machine would be. */
 void confine_add_root(json_t *roots, const char *path);
@@ -32,7 +33,9 @@ char *confine_resolve(const json_t *roots, const char *path);
  * or is in a ".git", or, with at_top, its first component is hidden.
  */
 bool confine_is_protected(const char *name, bool at_top);
-/* Returns whether an open file is a trash or is in one (path_is_trash()), through whichever links it was opened. */
+/* Returns whether a path has a component that is TRASH_NAME or TRASH_NAME-UID, in upper or lower case. */
+bool confine_is_trash(const char *path);
+/* Likewise for an open file, through whichever links it was opened. */
 bool confine_is_in_trash(int fd);
 /* Returns whether the file system of fd can take this many new files with this total size, or does not report that. */
 bool confine_has_room(int fd, uint64_t files, uint64_t bytes);

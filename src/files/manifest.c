@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "core/util/alloc.h"
+#include "files/confine.h"
 #include "files/manifest_internal.h"
 
 #define DIGEST_MODE_MASK 0755 /* two checkouts of a repository differ in the rest if their umasks do */
@@ -169,7 +170,7 @@ manifest_check_entry(const struct manifest_entry *entry, struct manifest_report 
 {
 	if (!path_is_valid(entry->path))
 		return manifest_fail(report, MANIFEST_INVALID, "invalid file name '%.300s'", entry->path);
-	if (path_is_trash(entry->path))
+	if (confine_is_trash(entry->path))
 		return manifest_fail(report, MANIFEST_INVALID,
 		    "%.300s is in the trash, which is never sent or returned", entry->path);
 	if (entry->mode & ~(mode_t)ACCESSPERMS)

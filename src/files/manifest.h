@@ -29,8 +29,7 @@
 #define MANIFEST_TEXT_MAX (256 << 20) /* over a million files; bounds the memory that a forged manifest takes */
 #define MANIFEST_SHA256_SIZE 65       /* a SHA-256 in hexadecimal, with its NUL */
 #define MANIFEST_MESSAGE_SIZE 512
-#define TRASH_NAME ".zkq-trash" /* see cli/returned/trash.h; no manifest has a path in it */
-#define MANIFEST_PARSED_MAX 16  /* members start in order, so few pieces of text are in use at once */
+#define MANIFEST_PARSED_MAX 16 /* members start in order, so few pieces of text are in use at once */
 
 enum manifest_status {
 	MANIFEST_OK,
@@ -125,8 +124,6 @@ bool path_is_below(const char *path);
 bool path_is_valid(const char *path);
 /* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */
 bool path_is_hidden(const char *path);
-/* Returns whether a path has a component that is TRASH_NAME or TRASH_NAME-UID, in upper or lower case. */
-bool path_is_trash(const char *path);
 /* Returns whether a normalized path is top or is below it. Every path is below "". */
 bool path_is_within(const char *path, const char *top);
 /* Returns the new normalized path of a local file in a directory, or NULL unless local_path leads through that. */

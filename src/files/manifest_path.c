@@ -65,23 +65,6 @@ path_is_hidden(const char *path)
 }
 
 bool
-path_is_trash(const char *path)
-{
-	for (const char *name = path; name; name = strchr(name, '/')) {
-		name += name[0] == '/';
-		if (strncasecmp(name, TRASH_NAME, strlen(TRASH_NAME)) != 0)
-			continue;
-		const char *end = name + strlen(TRASH_NAME);
-
-		if (*end == '-')
-			end += 1 + strspn(end + 1, "0123456789");
-		if (*end == '/' || *end == '\0')
-			return true;
-	}
-	return false;
-}
-
-bool
 path_is_within(const char *path, const char *top)
 {
 	const size_t len = strlen(top);

@@ -82,7 +82,7 @@ static void add_file(struct scan *scan, int fd, char *path, char *source, bool i
 static void
 add_child(struct scan *scan, int parent, const char *name, char *path, char *source)
 {
-	if (path_is_trash(name) || path_is_excluded(scan->options->exclude, path))
+	if (confine_is_trash(name) || path_is_excluded(scan->options->exclude, path))
 		return;
 	if (scan->top->no_hidden && name[0] == '.') {
 		snprintf(scan->options->hidden, sizeof scan->options->hidden, "%s", path);
@@ -120,7 +120,7 @@ add_children(struct scan *scan, DIR *directory, const char *path, const char *so
 static void
 add_resolved(struct scan *scan, int fd, char *path, char *source, bool is_top)
 {
-	if (!path_is_trash(path) && !confine_is_in_trash(fd)) {
+	if (!confine_is_trash(path) && !confine_is_in_trash(fd)) {
 		add_file(scan, fd, path, source, is_top);
 		return;
 	}

@@ -13,6 +13,7 @@
 #include "cli/returned/path_list.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
 
 #define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
 
@@ -76,7 +77,7 @@ check_remaining(void *context, int parent, const char *name, const char *path, c
 
 	if (json_object_get(state.known, path))
 		return true;
-	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path) || path_is_trash(name))
+	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path) || confine_is_trash(name))
 		return false;
 	char *shown = xasprintf("%s%s", path, S_ISDIR(file->st_mode) ? "/" : "");
 

@@ -507,7 +507,7 @@ check_target(const struct delivery *delivery, char *path, size_t skip)
 		return DECISION_LINK_LEAVES;
 	enum decision decision = DECISION_WRITE;
 
-	if (path_is_trash(path))
+	if (confine_is_trash(path))
 		decision = DECISION_LINK_UNREQUESTED;
 	else if (is_protected(delivery, path))
 		decision = DECISION_PROTECTED;

@@ -16,6 +16,7 @@
 #include <uthash.h>
 
 #include "core/util/alloc.h"
+#include "files/confine.h"
 
 #define RACY_S 2 /* the coarsest times, those of FAT */
 /* Each wildcard costs a listing. After so many, which members have made from {}, whole directories are recorded. */
@@ -187,7 +188,7 @@ record_file(void *context, int parent, const char *name, const char *path, const
 {
 	struct manifest_entry entry;
 
-	if (path_is_trash(name))
+	if (confine_is_trash(name))
 		return false;
 	if (find_record(path))
 		return true;

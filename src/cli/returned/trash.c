@@ -21,6 +21,7 @@
 #include "cli/returned/path_list.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
 
 #define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 #define PARTIAL_NAME ".zkq-partial" /* lacks the suffix, so no saved file has this name */

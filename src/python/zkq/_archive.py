@@ -37,7 +37,7 @@ def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
 
 
 def is_trash(path: str | os.PathLike[str]) -> bool:
-    """Return whether a path is the trash of zkq-files(7) or is in it, like path_is_trash() in C."""
+    """Return whether a path is the trash of zkq-files(7) or is in it, like confine_is_trash() in C."""
     return any(map(TRASH_NAME.fullmatch, PurePosixPath(path).parts))
 
 
