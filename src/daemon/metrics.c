@@ -73,7 +73,7 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_SLOTS_WANTED] = { "zkq_queue_slots_wanted", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Additional slots that the tasks of the queue could use now." },
 	[METRIC_BUDGET_USED] = { "zkq_queue_budget_used_ratio", METRIC_GAUGE, OF_LEADER, { "queue", "account" },
-	    "Used part of the memory that the queue can get for tasks, keys, random_keys or schedules. At 1, it "
+	    "Used part of the memory that the queue can get for tasks, keys, random_keys or schedules; at 1, it "
 	    "refuses more." },
 	[METRIC_SUBMITTED] = { "zkq_tasks_submitted_total", METRIC_COUNTER, OF_LEADER, { "queue" },
 	    "New tasks since this dispatcher became the leader." },
