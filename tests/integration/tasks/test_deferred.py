@@ -35,6 +35,7 @@ class Deferred(unittest.TestCase):
             done = cluster.zkq("wait", never)
             self.assertEqual((done.returncode, "EXPIRED" in done.stderr), (125, True), done.stderr)
             again = cluster.zkq("retry", never).stdout.strip()
+            self.assertEqual(cluster.zkq("release", again).returncode, 0)
             self.assertEqual(cluster.result(again)["state"], "failed")
             # Not tomorrow, but now; one of them came from the inbox.
             waiting = json.loads(cluster.zkq("status", "--json", "--state=delayed").stdout)["items"]
