@@ -34,8 +34,9 @@ def count_sessions(cluster, web):
 
     sockets = {target(fd) for fd in os.listdir("/proc/%d/fd" % web.pid)}
     port = ":%04X" % int(cluster.ensemble.connect_string.partition("/")[0].rpartition(":")[2])
+    # The kernel repeats rows if other processes open sockets while the file is being read.
     with open("/proc/net/tcp", encoding="ascii") as file:
-        return sum(row[2].endswith(port) and "socket:[%s]" % row[9] in sockets for row in map(str.split, file))
+        return len(sockets & {"socket:[%s]" % row[9] for row in map(str.split, file) if row[2].endswith(port)})
 
 
 def make_certificate(folder):
