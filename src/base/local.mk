@@ -17,6 +17,7 @@ libbase_a_SOURCES = \
 	%D%/read_ahead.c %D%/read_ahead.h \
 	%D%/sha256.c %D%/sha256.h \
 	%D%/size.c %D%/size.h \
+	%D%/spare.c %D%/spare.h \
 	%D%/table.c %D%/table.h \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \

@@ -314,8 +314,8 @@ bool manifest_write_contents(struct manifest_entry *entry, const struct extent_s
     struct manifest_report *report);
 /*
  * Reads the files that are local or in memory, sets their checksums and extents, and passes their contents to put. The
- * same files give the same pieces, and most pieces stay the same when some files change. While put has a piece, a
- * thread hashes the next one.
+ * same files give the same pieces, and most pieces stay the same when some files change. While put has a piece,
+ * threads hash the next ones.
  */
 bool manifest_pack(struct manifest *manifest, piece_put_fn *put, void *context, struct manifest_report *report);
 

@@ -12,7 +12,9 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <utlist.h>
 
+#include "base/spare.h"
 #include "core/util/alloc.h"
 #include "files/manifest_internal.h"
 
@@ -22,6 +24,8 @@
 #define SHARED_AVERAGE_BYTES (1 << 20)
 #define SHARED_MAX_BYTES (2 << 20)
 #define FILE_WEIGHT 1024 /* limits the number of tiny files in a piece, whose lines all change with it */
+#define OWN_BUFFERS 2    /* one piece is hashed while another is stored */
+#define BUFFERS_MAX 4    /* with spare ones; three threads hash about as fast as one reads and encrypts */
 
 /* ---- reading ---- */
 
@@ -207,75 +211,140 @@ manifest_write_contents(struct manifest_entry *entry, const struct extent_source
 
 /* ---- packing ---- */
 
-static void
-put_previous(struct packer *packer)
-{
-	if (packer->previous_len && !packer->report->status &&
-	    !packer->put(packer->context, packer->previous, packer->previous_len, packer->previous_name))
-		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
-}
-
-/* Computes packer->name while the previous piece is being stored, and begins a new piece. */
-static void
-end_piece(struct packer *packer)
-{
-	char *spare = packer->previous ? packer->previous : xmalloc(MANIFEST_PIECE_MAX);
+/* Contains either one block of a large file, or whole small files. */
+struct packed_piece {
+	char *data;
+	size_t len;
+	bool is_spare;
+	size_t first, last; /* the positions of the entries that may have an extent in it */
+	size_t block;       /* the position of that extent in each of them */
+	char name[MANIFEST_SHA256_SIZE];
 	struct hash_job job;
+	struct packed_piece *next;
+};
 
-	hash_job_start(&job, packer->piece, packer->len, packer->name);
-	put_previous(packer);
-	hash_job_wait(&job);
-	memcpy(packer->previous_name, packer->name, sizeof packer->name);
-	packer->previous = packer->piece;
-	packer->previous_len = packer->len;
-	packer->piece = spare;
-	packer->len = 0;
+/* The blocks of a large file are its pieces, so their names are the input of its checksum. */
+static void
+set_large_checksum(struct manifest_entry *entry, struct manifest_report *report)
+{
+	char checksum[MANIFEST_SHA256_SIZE];
+	struct hasher blocks;
+
+	hasher_init(&blocks, 0);
+	for (size_t i = 0; i < entry->extent_count; i++)
+		add_block(&blocks, entry->extents[i].piece);
+	hasher_finish(&blocks, checksum);
+	set_checksum(entry, entry->extent_count == 1 ? entry->extents[0].piece : checksum, report);
 }
 
 static void
-flush_shared_piece(struct packer *packer)
+name_extents(struct packer *packer, const struct packed_piece *piece)
 {
-	if (packer->len == 0)
-		return;
-	end_piece(packer);
-	for (size_t i = packer->first; i <= packer->current; i++) {
-		struct extent *extent = packer->manifest->entries[i].extents;
+	for (size_t i = piece->first; i <= piece->last; i++) {
+		struct manifest_entry *entry = &packer->manifest->entries[i];
 
-		if (extent && !extent->piece[0])
-			memcpy(extent->piece, packer->name, sizeof packer->name);
+		/* An entry in between may have no contents, or may have been stored before. */
+		if (entry->extent_count == 0 || entry->extents[piece->block].piece[0])
+			continue;
+		memcpy(entry->extents[piece->block].piece, piece->name, sizeof piece->name);
+		if (entry->size >= LARGE_FILE_BYTES && piece->block == (entry->size - 1) / MANIFEST_PIECE_MAX)
+			set_large_checksum(entry, packer->report);
 	}
 }
 
-/* Ends the next block of a large file. The names of these pieces are also the input of its checksum. */
-static void
-flush_block(struct packer *packer, struct manifest_entry *entry)
+/* Waits for the name of the oldest piece, stores the piece, and returns it for reuse. */
+static struct packed_piece *
+put_oldest(struct packer *packer)
 {
-	struct extent extent = { .len = (uint32_t)packer->len };
+	struct packed_piece *piece = packer->hashing;
 
-	if (packer->len == 0)
+	packer->hashing = piece->next;
+	hash_job_wait(&piece->job);
+	name_extents(packer, piece);
+	if (!packer->report->status && !packer->put(packer->context, piece->data, piece->len, piece->name))
+		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
+	return piece;
+}
+
+/* Returns NULL if the packer cannot have another buffer. */
+static struct packed_piece *
+create_piece(struct packer *packer)
+{
+	struct packed_piece piece = { .is_spare = packer->buffer_count >= OWN_BUFFERS };
+
+	if (packer->buffer_count == BUFFERS_MAX)
+		return NULL;
+	piece.data = piece.is_spare ? spare_alloc(MANIFEST_PIECE_MAX) : xmalloc(MANIFEST_PIECE_MAX);
+	if (!piece.data)
+		return NULL;
+	packer->buffer_count++;
+	return xmemdup(&piece, sizeof piece);
+}
+
+static void
+free_piece(struct packed_piece *piece)
+{
+	if (piece->is_spare)
+		spare_free(piece->data);
+	else
+		free(piece->data);
+	free(piece);
+}
+
+static void
+begin_piece(struct packer *packer)
+{
+	struct packed_piece *piece = create_piece(packer);
+
+	if (!piece)
+		piece = put_oldest(packer);
+	piece->len = 0;
+	piece->first = piece->last = packer->current;
+	piece->block = packer->manifest->entries[packer->current].extent_count;
+	packer->piece = piece;
+}
+
+static void
+end_piece(struct packer *packer)
+{
+	struct packed_piece *piece = packer->piece;
+
+	if (!piece)
 		return;
+	hash_job_start(&piece->job, piece->data, piece->len, piece->name);
+	LL_APPEND(packer->hashing, piece);
+	packer->piece = NULL;
+}
+
+/* Gives the last len bytes of the piece to the current file. */
+static void
+add_extent(struct packer *packer, size_t len)
+{
+	struct manifest_entry *entry = &packer->manifest->entries[packer->current];
+
+	entry->extents = xreallocarray(entry->extents, entry->extent_count + 1, sizeof *entry->extents);
+	entry->extents[entry->extent_count++] =
+	    (struct extent){ .offset = (uint32_t)(packer->piece->len - len), .len = (uint32_t)len };
+	packer->piece->last = packer->current;
+}
+
+static void
+end_block(struct packer *packer)
+{
+	add_extent(packer, packer->piece->len);
 	end_piece(packer);
-	memcpy(extent.piece, packer->name, sizeof packer->name);
-	entry->extents = xreallocarray(entry->extents, entry->extent_count + 1, sizeof extent);
-	entry->extents[entry->extent_count++] = extent;
-	add_block(&packer->blocks, extent.piece);
 }
 
 void
 packer_begin(struct packer *packer, struct manifest_entry *entry)
 {
-	if (entry->size >= LARGE_FILE_BYTES || packer->len + entry->size > SHARED_MAX_BYTES ||
+	if (entry->size >= LARGE_FILE_BYTES || (packer->piece && packer->piece->len + entry->size > SHARED_MAX_BYTES) ||
 	    manifest_begins_piece(entry->path, entry->size + FILE_WEIGHT, SHARED_AVERAGE_BYTES))
-		flush_shared_piece(packer);
+		end_piece(packer);
 	packer->current = (size_t)(entry - packer->manifest->entries);
-	if (packer->len == 0)
-		packer->first = packer->current;
-	if (!packer->piece)
-		packer->piece = xmalloc(MANIFEST_PIECE_MAX);
 	free(entry->extents);
 	entry->extents = NULL;
 	entry->extent_count = 0;
-	hasher_init(&packer->blocks, 0);
 }
 
 bool
@@ -284,45 +353,55 @@ packer_add(void *context, const char *data, size_t len)
 	struct packer *packer = context;
 
 	for (size_t part; len > 0 && !packer->report->status; data += part, len -= part) {
-		part = MIN(len, MANIFEST_PIECE_MAX - packer->len);
-		memcpy(packer->piece + packer->len, data, part);
-		packer->len += part;
-		if (packer->len == MANIFEST_PIECE_MAX)
-			flush_block(packer, &packer->manifest->entries[packer->current]);
+		if (!packer->piece)
+			begin_piece(packer);
+		struct packed_piece *piece = packer->piece;
+
+		part = MIN(len, MANIFEST_PIECE_MAX - piece->len);
+		memcpy(piece->data + piece->len, data, part);
+		piece->len += part;
+		if (piece->len == MANIFEST_PIECE_MAX)
+			end_block(packer);
 	}
 	return packer->report->status == MANIFEST_OK;
+}
+
+static void
+end_small_file(struct packer *packer, struct manifest_entry *entry)
+{
+	char checksum[MANIFEST_SHA256_SIZE];
+	const char *data = "";
+
+	if (entry->size > 0) {
+		add_extent(packer, entry->size);
+		data = packer->piece->data + entry->extents[0].offset;
+	}
+	sha256_hex(data, entry->size, checksum);
+	set_checksum(entry, checksum, packer->report);
 }
 
 void
 packer_end(struct packer *packer)
 {
 	struct manifest_entry *entry = &packer->manifest->entries[packer->current];
-	char checksum[MANIFEST_SHA256_SIZE];
 
-	if (entry->size >= LARGE_FILE_BYTES)
-		flush_block(packer, entry);
 	if (packer->report->status)
 		return;
-	if (entry->size < LARGE_FILE_BYTES) {
-		const struct extent extent = { "", (uint32_t)(packer->len - entry->size), (uint32_t)entry->size };
-
-		hasher_update(&packer->blocks, packer->piece + extent.offset, extent.len);
-		entry->extents = extent.len ? xmemdup(&extent, sizeof extent) : NULL;
-		entry->extent_count = extent.len ? 1 : 0;
-	}
-	hasher_finish(&packer->blocks, checksum);
-	const bool is_one_block = entry->size >= LARGE_FILE_BYTES && entry->size <= MANIFEST_PIECE_MAX;
-	set_checksum(entry, is_one_block ? entry->extents[0].piece : checksum, packer->report);
+	if (entry->size < LARGE_FILE_BYTES)
+		end_small_file(packer, entry);
+	else if (packer->piece)
+		end_block(packer);
 }
 
 bool
 packer_finish(struct packer *packer)
 {
 	if (!packer->report->status)
-		flush_shared_piece(packer);
-	put_previous(packer);
-	free(packer->previous);
-	free(packer->piece);
+		end_piece(packer);
+	else if (packer->piece)
+		free_piece(packer->piece);
+	while (packer->hashing)
+		free_piece(put_oldest(packer));
 	return packer->report->status == MANIFEST_OK;
 }
 

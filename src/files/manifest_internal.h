@@ -31,19 +31,18 @@ struct packer {
 	void *context;
 	struct manifest_report *report;
 
-	char *piece, *previous; /* the previous piece has its name, but has not been passed to put yet */
-	size_t len, previous_len;
-	char name[MANIFEST_SHA256_SIZE], previous_name[MANIFEST_SHA256_SIZE];
-	size_t first, current; /* the positions of the entries that may have an extent in the piece */
-	struct hasher blocks;  /* of the current file, if it is large */
+	struct packed_piece *piece;   /* the one that is being filled, or NULL */
+	struct packed_piece *hashing; /* complete pieces that have not been passed to put, the oldest first */
+	int buffer_count;
+	size_t current; /* the position of the entry */
 };
 
 /* Begins a file, which must be behind the previous one in the manifest. Exactly entry->size bytes must follow. */
 void packer_begin(struct packer *packer, struct manifest_entry *entry);
 contents_fn packer_add;
-/* Sets the checksum of the file. Its extents are complete after packer_finish(). */
+/* Ends the file. Its checksum and its extents are complete after packer_finish(). */
 void packer_end(struct packer *packer);
-/* Stores the last piece, and frees the memory of the packer. Returns whether the report has no error. */
+/* Stores the remaining pieces, and frees the memory of the packer. Returns whether the report has no error. */
 bool packer_finish(struct packer *packer);
 
 /* Returns the status for a local file that cannot be read because of this errno value. */
