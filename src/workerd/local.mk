@@ -50,6 +50,7 @@ libworkerd_a_SOURCES = \
 	%D%/unprivileged/stager/receive.c %D%/unprivileged/stager/receive.h \
 	%D%/unprivileged/stager/stager.c %D%/unprivileged/stager/stager.h \
 	%D%/unprivileged/stager/uploader.c \
+	%D%/unprivileged/stager/verified.c %D%/unprivileged/stager/verified.h \
 	%D%/unprivileged/transfer/changes.c %D%/unprivileged/transfer/changes.h \
 	%D%/unprivileged/transfer/kept.c %D%/unprivileged/transfer/kept.h \
 	%D%/unprivileged/transfer/pack.c %D%/unprivileged/transfer/pack.h \

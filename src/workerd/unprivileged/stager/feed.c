@@ -24,6 +24,7 @@
 #include "workerd/common/cache.h"
 #include "workerd/common/options.h"
 #include "workerd/unprivileged/stager/stager.h"
+#include "workerd/unprivileged/stager/verified.h"
 
 #define REPORT_MS 1000               /* the runner uses the progress this often */
 #define TRIM_EVERY_BYTES (256 << 20) /* of downloads; a scan of the cache takes far less time than they do */
@@ -199,7 +200,6 @@ read_cached(void *context)
 {
 	struct cached_piece *piece = context;
 	const int fd = openat(piece->cache_fd, piece->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-	char sha256[SHA256_HEX_SIZE];
 
 	if (fd < 0)
 		return;
@@ -207,8 +207,7 @@ read_cached(void *context)
 	const ssize_t len = read(fd, piece->data, PIECE_MAX);
 	close(fd);
 	piece->len = (size_t)MAX(len, 0);
-	sha256_hex(piece->data, piece->len, sha256);
-	piece->intact = strcmp(sha256, piece->sha256) == 0;
+	piece->intact = verified_check(piece->sha256, piece->data, piece->len);
 }
 
 /* The file needs neither a temporary name nor fsync(), because an incomplete one fails its verification. */
@@ -237,7 +236,10 @@ download_to_cache(struct feed *feed, struct cached_piece *piece)
 		log_warning("stager: the cached file %s is incomplete or damaged; downloading it again", piece->name);
 	log_debug("stager: downloading %s", piece->name);
 	const int error = feed->supplier.download(feed, piece->sha256, piece->data, &piece->len);
-	return error == ZKQ_OK ? write_cached(feed, piece) : error;
+	if (error != ZKQ_OK)
+		return error;
+	verified_add(piece->sha256, piece->data, piece->len);
+	return write_cached(feed, piece);
 }
 
 static bool

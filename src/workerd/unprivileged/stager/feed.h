@@ -2,8 +2,9 @@
 /*
  * feed.h: in the stager, writes the input of one attempt to the transfer that unpacks it (transfer.h). The input is a
  * sequence of objects, which are made from pieces. A piece is named by its SHA-256, and is downloaded into the cache
- * (cache.h) by one call at a time. Whenever it is used, it is read into memory, verified, and sent from there, so no
- * change on the disk can come between. Only the current piece is needed, so the input can be larger than the cache.
+ * (cache.h) by one call at a time. Whenever it is used, it is read into memory, verified (verified.h), and sent from
+ * there, so no change on the disk can come between. Only the current piece is needed, so the input can be larger than
+ * the cache.
  *
  * The functions block the call. They return ZKQ_OK, or an error after call_fail(). ZKQ_ENOENT, ZKQ_EDAMAGED and
  * ZKQ_EINVAL fail the task. ZKQ_ECANCELLED means that the transfer has ended. After any other error, the task returns
