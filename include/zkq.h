@@ -114,10 +114,10 @@ struct zkq_options {
 	const char *url;
 	const char *ca_file; /* the certificates to trust for url; default: zkq.conf, SSL_CERT_FILE, the system's */
 	/*
-	 * If set, a download without "timeout_seconds" outlasts five minutes in which its server is silent. Meanwhile,
-	 * this function gets the name of the server about once a minute.
+	 * Gets a message about once a minute while a transfer waits for a silent server, or for room in the file store.
+	 * Only if it is set does a download without "timeout_seconds" outlast five minutes of silence.
 	 */
-	void (*on_download_wait)(const char *source);
+	void (*on_transfer_wait)(const char *reason);
 	void *reserved[2]; /* must be zero */
 };
 

@@ -214,7 +214,8 @@ evaluate_response(const struct request *request)
 	if (request->code == 412)
 		return BACKEND_EXISTS;
 	if (request->code == 507 || has_word("QuotaExceeded XMinioAdminBucketQuotaExceeded", error))
-		return backend_fail(BACKEND_FULL, "the bucket %s is full; raise its quota", backend.location);
+		return backend_fail(BACKEND_FULL,
+		    "the bucket %s is full; free space with 'zkq prune', or raise its quota", backend.location);
 	const bool is_throttled = request->code == 429 || has_prefix(error, "SlowDown") ||
 	    has_word("RequestLimitExceeded ServerBusy ServiceUnavailable Throttling TooManyRequests", error);
 	if (is_throttled)

@@ -377,12 +377,12 @@ reset_fixture(void)
 
 /* ---- calls ---- */
 
-char awaited_source[100];
+char reported_wait[100];
 
 static void
-on_download_wait(const char *source)
+on_transfer_wait(const char *reason)
 {
-	snprintf(awaited_source, sizeof awaited_source, "%s", source);
+	snprintf(reported_wait, sizeof reported_wait, "%s", reason);
 }
 
 struct zkq *
@@ -392,7 +392,7 @@ open_handle(const char *root)
 		.root = root ? root : "/zkq",
 		.auth = "",
 		.config = "/dev/null",
-		.on_download_wait = on_download_wait,
+		.on_transfer_wait = on_transfer_wait,
 		.by = "anna@desk" };
 	struct zkq *opened;
 

@@ -33,7 +33,7 @@ extern struct zkq *handle;
 extern json_t *reply;                  /* of the last invoke() */
 extern char id[ZKQ_ID_SIZE];           /* of the last submit_one() or submit_json() */
 extern char ids[IDS_MAX][ZKQ_ID_SIZE]; /* of the last submit_many() */
-extern char awaited_source[100];       /* of the last call of on_download_wait */
+extern char reported_wait[100];        /* of the last call of on_transfer_wait */
 
 struct zkq *open_handle(const char *root);
 /* Runs a method and returns its error. In the request, single quotes stand for double quotes. */

@@ -716,7 +716,7 @@ START_TEST(download_outlasts_silence)
 	    { "/1/stdout?from=4", "", BODY("..a\nb\n") });
 	ck_assert_int_ge(time_download("worker"), 300);
 	ck_assert_str_eq(items_as("data"), "half ..a\nb\n");
-	ck_assert_str_eq(awaited_source, "worker w1");
+	ck_assert_str_eq(reported_wait, "worker w1 does not respond; waiting to continue the download");
 }
 END_TEST
 
@@ -744,7 +744,7 @@ START_TEST(silence_that_is_not_awaited)
 	handle = open_handle(NULL);
 	ck_assert_int_lt(time_download("tail"), 10); /* the worker has never responded, as behind a firewall */
 	ck_assert(!get_bool(json_object_get(reply, "incomplete"), "retry_safe"));
-	ck_assert_str_eq(awaited_source, "");
+	ck_assert_str_eq(reported_wait, "");
 }
 END_TEST
 

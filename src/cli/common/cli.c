@@ -732,10 +732,10 @@ on_open_tree(const char *root)
 }
 
 static void
-on_download_wait(const char *source)
+on_transfer_wait(const char *reason)
 {
 	if (!settings.quiet)
-		cli_message("%s does not respond; waiting to continue the download", source);
+		cli_message("%s", reason);
 }
 
 int
@@ -753,7 +753,7 @@ cli_open_handle(struct zkq **handle)
 		.timeout_ms = (int)settings.timeout_ms,
 		/* With an explicit --timeout, keep trying to connect: the user may be waiting for a server to start. */
 		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
-		.on_download_wait = on_download_wait,
+		.on_transfer_wait = on_transfer_wait,
 		.on_open_tree = !has_prefix(running->name, "admin") && !running->reads ? on_open_tree : NULL };
 
 	return zkq_open(&options, handle);

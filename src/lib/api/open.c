@@ -83,7 +83,7 @@ handle_free(struct zkq *handle)
 	free(handle->last_store);
 	json_decref(handle->busy_workers);
 	json_decref(handle->sources);
-	free(handle->unreported_source);
+	free(handle->unreported_wait);
 	json_decref(handle->manifests);
 	json_decref(handle->uploads);
 	json_decref(handle->findings);
@@ -321,7 +321,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	if (!handle->call_memory)
 		handle->call_memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 	handle->on_open_tree = options.on_open_tree;
-	handle->on_download_wait = options.on_download_wait;
+	handle->on_transfer_wait = options.on_transfer_wait;
 
 	int error = configure(handle, &options);
 	if (error == ZKQ_OK)

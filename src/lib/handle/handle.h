@@ -37,9 +37,9 @@ struct zkq {
 	struct json_t *busy_workers;
 
 	/* For silence.h: */
-	void (*on_download_wait)(const char *source);
-	struct json_t *sources;  /* by name: the time until which a silent one is awaited; may be NULL */
-	char *unreported_source; /* for on_download_wait, or NULL */
+	void (*on_transfer_wait)(const char *reason);
+	struct json_t *sources; /* by name: the time until which a silent one is awaited; may be NULL */
+	char *unreported_wait;  /* for on_transfer_wait, or NULL */
 	int64_t next_report_ms;
 
 	/* The connection: */
@@ -104,10 +104,11 @@ struct zkq {
 	struct idle_connection *pool; /* pool.c; the oldest first */
 
 	/* store_client and its users: */
-	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
-	struct json_t *manifests;        /* methods/output/files.c: recent root pieces by task and name, or NULL */
-	size_t manifest_bytes;           /* their memory */
-	struct json_t *uploads;          /* for each recent input, when its upload began; or NULL */
+	struct store_client *last_store;  /* a copy of the client that has last found the store, or NULL */
+	struct json_t *manifests;         /* methods/output/files.c: recent root pieces by task and name, or NULL */
+	size_t manifest_bytes;            /* their memory */
+	struct json_t *uploads;           /* for each recent input, when its upload began; or NULL */
+	struct upload_turn *upload_turns; /* client.c: the large uploads that are running or waiting, in order */
 
 	/* reader/results.c: */
 	struct summary_set *summaries;              /* a hash: what cached calls have learned about results */

@@ -136,10 +136,10 @@ zkq_dispatch(struct zkq *handle)
 		for (struct zkq_call *call = handle->running; call; call = call->next)
 			zkq_call_cancel(call);
 	calls_run(handle);
-	if (handle->unreported_source) {
-		handle->on_download_wait(handle->unreported_source);
-		free(handle->unreported_source);
-		handle->unreported_source = NULL;
+	if (handle->unreported_wait) {
+		handle->on_transfer_wait(handle->unreported_wait);
+		free(handle->unreported_wait);
+		handle->unreported_wait = NULL;
 	}
 	handle->dispatching = false;
 }

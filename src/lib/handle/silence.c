@@ -49,17 +49,29 @@ silence_extends(struct zkq_call *call, const char *source)
 	struct zkq *handle = call->handle;
 	const bool has_timeout = get_ms(call->request, "timeout_seconds", 0) > 0;
 
-	if (!handle->on_download_wait || has_timeout || !silence_is_awaited(handle, source))
+	if (!handle->on_transfer_wait || has_timeout || !silence_is_awaited(handle, source))
 		return false;
 	silence_report(handle, source);
 	return true;
 }
 
+static void
+report_wait(struct zkq *handle, const char *source, const char *problem)
+{
+	if (!handle->on_transfer_wait || handle->unreported_wait || link_now_ms() < handle->next_report_ms)
+		return;
+	handle->unreported_wait = xasprintf("%s %s", source, problem);
+	handle->next_report_ms = link_now_ms() + REPORT_INTERVAL_MS;
+}
+
 void
 silence_report(struct zkq *handle, const char *source)
 {
-	if (!handle->on_download_wait || handle->unreported_source || link_now_ms() < handle->next_report_ms)
-		return;
-	handle->unreported_source = xstrdup(source);
-	handle->next_report_ms = link_now_ms() + REPORT_INTERVAL_MS;
+	report_wait(handle, source, "does not respond; waiting to continue the download");
+}
+
+void
+silence_report_busy(struct zkq *handle, const char *source)
+{
+	report_wait(handle, source, "is busy with other transfers; waiting for room");
 }

@@ -25,8 +25,10 @@ void silence_note(struct zkq *handle, const char *source, bool has_begun);
 bool silence_is_awaited(const struct zkq *handle, const char *source);
 /*
  * Returns whether the call should repeat its download because of this source, and if so, reports that. This requires
- * zkq_options.on_download_wait, and a request without a timeout. Does not block.
+ * zkq_options.on_transfer_wait, and a request without a timeout. Does not block.
  */
 bool silence_extends(struct zkq_call *call, const char *source);
-/* Has zkq_dispatch() pass the source to on_download_wait, unless a wait has been reported recently. */
+/* Has zkq_dispatch() report the silent source to on_transfer_wait, unless a wait has been reported recently. */
 void silence_report(struct zkq *handle, const char *source);
+/* Likewise for a source that has asked the client to try again. */
+void silence_report_busy(struct zkq *handle, const char *source);

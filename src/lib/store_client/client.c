@@ -11,10 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <utlist.h>
 
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
 #include "lib/handle/handle.h"
+#include "lib/handle/silence.h"
 #include "lib/remote/remote.h"
 #include "lib/store_client/records.h"
 
@@ -23,7 +25,10 @@
 #define FIRST_DELAY_MS 20 /* between two rounds over all instances; tokens are usually replaced this fast */
 #define LAST_DELAY_MS 1000
 #define BUSY_PATIENCE_MS 600000 /* for a store that is overloaded, or whose bucket throttles it */
+#define BUSY_SILENT_MS 3000     /* a shorter wait is not worth a message */
 #define REUSE_MS 1000 /* a series of calls shares a discovery, and hardly ever tries an instance that has gone */
+#define SMALL_BODY_MAX (2 << 20) /* small files share pieces of at most this size, which need no turn */
+#define TURN_PROGRESS_MS 1000
 #define MISSING_TEXT "missing from the file store"
 #define VERIFY "?verify=1"
 #define PATH_SIZE (sizeof "/in//" VERIFY + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
@@ -136,6 +141,56 @@ store_discover(struct store_client *client)
 	return fail_plainly(client, error);
 }
 
+/* ---- turns for large uploads ---- */
+
+struct upload_turn {
+	struct zkq_call *call; /* NULL if the request needs no turn */
+	struct upload_turn *prev, *next;
+};
+
+static bool
+has_turn(const struct upload_turn *turn)
+{
+	const struct upload_turn *other = turn->call->handle->upload_turns;
+
+	for (int i = 0; i < STORE_UPLOADS_MAX; i++, other = other->next)
+		if (other == turn)
+			return true;
+	return false;
+}
+
+/* Call end_turn() even after an error. Earlier requests end if they stall, so the wait counts as progress. */
+static int
+await_turn(struct store_client *client, struct upload_turn *turn, size_t body_size)
+{
+	int error = ZKQ_OK;
+
+	*turn = (struct upload_turn){ 0 };
+	if (body_size <= SMALL_BODY_MAX)
+		return ZKQ_OK;
+	turn->call = client->call;
+	DL_APPEND(client->call->handle->upload_turns, turn);
+	while (error == ZKQ_OK && !has_turn(turn)) {
+		error = call_wait(client->call, link_now_ms() + TURN_PROGRESS_MS);
+		call_progress(client->call);
+		if (client->on_progress)
+			client->on_progress(client->context);
+	}
+	return fail_plainly(client, error);
+}
+
+static void
+end_turn(struct upload_turn *turn)
+{
+	if (!turn->call)
+		return;
+	struct zkq *handle = turn->call->handle;
+
+	DL_DELETE(handle->upload_turns, turn);
+	for (const struct upload_turn *next = handle->upload_turns; next && has_turn(next); next = next->next)
+		call_wake(next->call);
+}
+
 /* ---- one request to one instance ---- */
 
 static void
@@ -243,8 +298,12 @@ try_instances(struct store_client *client, struct store_request *request, struct
 	int outcome = ZKQ_ESTOREDOWN;
 
 	for (int i = 0; i < client->count; i++) {
-		const int error = try_instance(client, request, http, give);
+		struct upload_turn turn;
+		int error = await_turn(client, &turn, request->body_size);
 
+		if (error == ZKQ_OK)
+			error = try_instance(client, request, http, give);
+		end_turn(&turn);
 		if (error == ZKQ_EBUSY)
 			outcome = error;
 		else if (error != ZKQ_ESTOREDOWN)
@@ -264,20 +323,32 @@ pause_until(struct store_client *client, int64_t until_ms)
 	return fail_plainly(client, error);
 }
 
+static void
+report_wait(const struct store_client *client)
+{
+	if (client->emits_waits)
+		call_emit(client->call, json_pack("{sb}", "waiting", true));
+	else
+		silence_report_busy(client->call->handle, STORE_SOURCE);
+}
+
 static int
 run_request(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
 {
 	const int64_t timeout_ms = client->call->timeout_ms;
-	const int64_t busy_until_ms = link_now_ms() + BUSY_PATIENCE_MS;
+	const int64_t began_ms = link_now_ms();
 	int64_t give_up_ms = NEVER;
 
 	call_set_timeout(client->call, -1);
 	reuse_endpoints(client);
 	/* A failure of remembered instances does not count, because their pins and tokens may be outdated. */
 	int error = try_instances(client, request, http, give);
+	const int64_t busy_until_ms = link_now_ms() + BUSY_PATIENCE_MS;
 	int delay_ms = error == ZKQ_EBUSY ? FIRST_DELAY_MS : 0;
 
 	while (error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms)) {
+		if (error == ZKQ_EBUSY && link_now_ms() > began_ms + BUSY_SILENT_MS)
+			report_wait(client);
 		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));
 		if (error == ZKQ_OK)
 			error = store_discover(client);
@@ -313,20 +384,40 @@ store_open(struct store_client *client, const char *path, struct http *http)
 
 /* ---- pieces, through zkq-web ---- */
 
+struct forwarded_piece {
+	struct remote_call remote; /* must be first */
+	const struct store_client *client;
+};
+
+static int
+on_remote_wait(struct remote_call *remote, json_t *item)
+{
+	report_wait(((struct forwarded_piece *)remote)->client);
+	return ZKQ_OK;
+}
+
 /* Takes ownership of data, which may be NULL. After ZKQ_OK, *reply belongs to the caller. */
 static int
 forward_piece(struct store_client *client, const char *method, const char *sha256, json_t *data, json_t **reply)
 {
 	struct zkq_call *call = client->call;
 	json_auto_t *request = json_pack("{ss ss so*}", "queue", client->queue, "sha256", sha256, "data", data);
-	struct remote_call remote = { .method = method,
-		.request = request,
-		.repeat = REPEAT_WHOLE,
-		.downloads = client->right == STORE_READ,
-		.patience_ms = MAX(call->timeout_ms, STORE_PATIENCE_MS) };
-	const int error = remote_run(call, &remote);
+	struct forwarded_piece piece = { .client = client,
+		.remote = { .method = method,
+		    .request = request,
+		    .repeat = REPEAT_STREAM,
+		    .downloads = client->right == STORE_READ,
+		    .patience_ms = MAX(call->timeout_ms, STORE_PATIENCE_MS),
+		    .on_item = on_remote_wait } };
+	struct upload_turn turn;
+	int error = await_turn(client, &turn, json_string_length(data));
 
-	*reply = remote.reply;
+	if (data)
+		put_bool(request, "report_waits", true);
+	if (error == ZKQ_OK)
+		error = remote_run(call, &piece.remote);
+	end_turn(&turn);
+	*reply = piece.remote.reply;
 	return FAIL(client, error, "%s",
 	    get_string_or(call->error, "store_error", get_string_or(call->error, "message", zkq_strerror(error))));
 }

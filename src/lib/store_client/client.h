@@ -16,6 +16,9 @@
  *     ZKQ_ENOQUEUE     the queue does not exist
  *     ZKQ_EINVAL       any other refusal
  *
+ * The store reserves memory for a whole piece while it arrives. So that a slow sender leaves room for others, the calls
+ * of a handle take turns, and send at most STORE_UPLOADS_MAX large bodies at once.
+ *
  * After every error, client->why describes it. call->error is not changed, because some callers have a fallback.
  */
 #pragma once
@@ -28,6 +31,7 @@
 #define STORE_PATIENCE_MS 5000        /* outlasts the restart of an instance, or the replacement of its tokens */
 #define STORE_SOURCE "the file store" /* for handle/silence.h */
 #define STORE_ENDPOINTS_MAX 16        /* of more addresses, a client uses a random selection */
+#define STORE_UPLOADS_MAX 2           /* of the five full pieces that an instance admits for one queue */
 
 /*
  * A client owns no resources. It can be copied, and reused in a later call, which saves the reads from ZooKeeper. A new
@@ -39,6 +43,7 @@ struct store_client {
 	int64_t patience_ms;                /* how long to keep trying after every instance has failed once; may be 0 */
 	void (*on_progress)(void *context); /* if set, called whenever a body advances; must not block */
 	void *context;
+	bool emits_waits; /* a wait for room is reported as an item of the call, for a client of zkq-web */
 
 	/* Read-only: */
 	char queue[QUEUE_NAME_MAX + 1];

@@ -502,6 +502,7 @@ run_put(struct zkq_call *call, const json_t *request)
 	}
 
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_INPUT);
+	client.emits_waits = get_bool(request, "report_waits");
 	int error;
 	if (data)
 		error = store_put_piece(&client, sha256, data, len);
@@ -524,6 +525,7 @@ const struct method method_input_put = {
 		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
 		{ "data", .type = PARAM_BYTES },
 		{ "data_base64", .type = PARAM_STRING },
+		{ "report_waits", PARAM_BOOLEAN, .console = true },
 		{ 0 },
 	    },
 	.run = run_put,
