@@ -288,6 +288,8 @@ typedef const char *extent_get_fn(void *context, const struct extent *extent);
 struct extent_source {
 	extent_get_fn *get;
 	void *context;
+	/* If set, is called after each get, with the extents of the same file that will follow. Must not block. */
+	void (*prefetch)(void *context, const struct extent *extents, size_t count);
 };
 
 /* The context of piece_cache_get(). Set the first two members, and zero the others. It owns nothing. */

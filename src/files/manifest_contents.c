@@ -98,6 +98,8 @@ read_unverified(const struct manifest_entry *entry, const struct extent_source *
 		for (size_t i = 0; i < entry->extent_count && !report->status; i++) {
 			const char *data = source->get(source->context, &entry->extents[i]);
 
+			if (data && source->prefetch)
+				source->prefetch(source->context, entry->extents + i + 1, entry->extent_count - i - 1);
 			if (!data || !on_data(context, data, entry->extents[i].len))
 				manifest_fail(report, MANIFEST_FAILED, "cannot get the contents of %.300s",
 				    entry->path);

@@ -153,6 +153,7 @@ libclient_a_SOURCES = \
 	%D%/remote/remote.c %D%/remote/remote.h \
 	%D%/store_client/client.c %D%/store_client/client.h \
 	%D%/store_client/http.c %D%/store_client/http.h \
+	%D%/store_client/overlap.c %D%/store_client/overlap.h \
 	%D%/store_client/records.c %D%/store_client/records.h
 
 dist_doc_DATA += %D%/api/openapi.json

@@ -194,7 +194,8 @@ files_extract(const char *queue, const json_t *task, int directory_fd, const cha
 	const char *refused = accept_entries(&sent, directory_fd, &accepted, names, &report);
 	if (!confine_has_room(directory_fd, accepted.count, manifest_size(&accepted)))
 		manifest_fail(&report, MANIFEST_FAILED, "%s", strerror(ENOSPC));
-	manifest_unpack(&accepted, directory_fd, &(struct extent_source){ piece_cache_get, &cache }, &report);
+	manifest_unpack(&accepted, directory_fd, &(struct extent_source){ .get = piece_cache_get, .context = &cache },
+	    &report);
 
 	int code = reader.code;
 	if (code == 0 && report.status) {

@@ -15,8 +15,10 @@
  *         handle/requests.h               call_await() call_await_optional() call_exists() call_get()
  *                                         call_get_children() call_list() call_read() call_result() has_record()
  *     the store
- *         store_client/client.h           store_client_init() store_discover() store_fail() store_get_piece()
- *                                         store_has_piece() store_put_piece() store_send()
+ *         store_client/client.h           store_client_init() store_discover() store_fail() store_has_piece()
+ *                                         store_put_piece() store_send()
+ *         store_client/overlap.h          overlap_finish_uploads() overlap_get_piece() overlap_has_uploads()
+ *                                         overlap_prefetch() overlap_put_piece()
  *         store_client/records.h          store_read_instances() store_record_encode() store_record_id()
  *                                         store_record_parse() store_record_space()
  *     tasks and their files
@@ -37,6 +39,7 @@
 #include "lib/reader/describe.h"
 #include "lib/reader/sources.h"
 #include "lib/store_client/client.h"
+#include "lib/store_client/overlap.h"
 #include "lib/store_client/records.h"
 
 struct handle_state {

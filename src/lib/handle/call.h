@@ -56,6 +56,7 @@ struct zkq_call {
 	/* If set, gets each EV_WATCH of the handle, and each EV_CONNECTED, before which events may have been lost. */
 	void (*on_watch)(void *context, const struct core_event *event);
 	void *watch_context;
+	void (*on_end)(struct zkq_call *call); /* if set, runs after the method has returned; must not block */
 	/* this call is one repetition (round) of cluster.watch; setting watch_fired asks for another round */
 	bool watched;
 	enum {

@@ -496,21 +496,36 @@ store_put_piece(struct store_client *client, const char *sha256, const void *dat
 	return store_send(client, &request);
 }
 
+static int
+read_piece(struct store_client *client, const char *sha256, struct store_request request, size_t *size)
+{
+	char path[PATH_SIZE];
+
+	request.method = "GET";
+	request.path = format_piece_path(client, sha256, path);
+	const int error = store_send(client, &request);
+
+	if (error == ZKQ_OK)
+		*size = request.received;
+	return error;
+}
+
+int
+store_read_unverified(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+{
+	return read_piece(client, sha256, (struct store_request){ .buffer = buffer, .capacity = capacity }, size);
+}
+
 int
 store_read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
 {
-	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE];
+	char actual[STORE_DIGEST_SIZE];
 	struct hasher hasher;
-	struct store_request request = { .method = "GET",
-		.path = format_piece_path(client, sha256, path),
-		.buffer = buffer,
-		.capacity = capacity,
-		.hasher = &hasher };
-	const int error = store_send(client, &request);
+	const struct store_request request = { .buffer = buffer, .capacity = capacity, .hasher = &hasher };
+	const int error = read_piece(client, sha256, request, size);
 
 	if (error != ZKQ_OK)
 		return error;
-	*size = request.received;
 	hasher_finish(&hasher, actual);
 	if (strcmp(actual, sha256) != 0)
 		return fail_plainly(client, ZKQ_EDAMAGED);

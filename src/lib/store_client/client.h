@@ -53,6 +53,7 @@ struct store_client {
 	struct http_endpoint endpoints[STORE_ENDPOINTS_MAX];
 	int count, current;
 	int64_t discovered_ms;
+	bool is_fast; /* see overlap.h */
 };
 
 struct store_request {
@@ -79,6 +80,8 @@ int store_send(struct store_client *client, struct store_request *request);
 int store_open(struct store_client *client, const char *path, struct http *http);
 /* Like store_get_piece(), but reports nothing to the store, so ZKQ_EDAMAGED may only mean that it exceeds capacity. */
 int store_read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size);
+/* Like store_read_piece(), but the caller must verify the checksum. */
+int store_read_unverified(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size);
 
 /*
  * Pieces of input, which are named by their SHA-256 in hexadecimal. With a URL, only these functions may be used; they

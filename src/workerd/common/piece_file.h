@@ -19,6 +19,10 @@
  */
 #define PIECE_STORED 'y'
 #define PIECE_MISSING 'n'
+#define PIECE_ACCEPTED 'a' /* the piece is on its way; it is stored once PIECE_FLUSH has been answered */
+
+/* The name of a piece of size 0, which asks the stager to finish its uploads. */
+#define PIECE_FLUSH "0000000000000000000000000000000000000000000000000000000000000000"
 
 /* Returns false with errno. */
 bool piece_file_write(int fd, const char *sha256, const char *data, size_t size);

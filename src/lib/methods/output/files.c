@@ -23,6 +23,7 @@
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/select.h"
+#include "lib/store_client/overlap.h"
 
 #define DATA_ITEM_BYTES (128 * 1024)   /* a slow consumer has no more than this waiting for it */
 #define SMALL_MANIFEST_MAX (64 * 1024) /* bytes of text; a longer manifest is stored in several pieces */
@@ -62,6 +63,18 @@ get_piece(void *context, const char *sha256, size_t *len)
 	else
 		returned_get_piece(&reading->tree, sha256, reading->piece, len);
 	return reading->tree.error == ZKQ_OK ? reading->piece : NULL;
+}
+
+/* The context of the cache must begin with a struct reading. */
+static void
+prefetch_pieces(void *context, const struct extent *extents, size_t count)
+{
+	const struct piece_cache *cache = context;
+	const struct reading *reading = cache->context;
+
+	for (size_t i = 0; i < MIN(count, OVERLAP_DOWNLOADS_MAX); i++)
+		if (strcmp(extents[i].piece, cache->sha256) != 0)
+			overlap_prefetch(reading->tree.store, extents[i].piece, extents[i].len);
 }
 
 static void
@@ -348,7 +361,7 @@ files_deliver(struct store_client *store, const json_t *task, const json_t *entr
 {
 	struct reading reading;
 	const struct extent_source source = { piece_cache_get,
-		&(struct piece_cache){ .get = get_piece, .context = &reading } };
+		&(struct piece_cache){ .get = get_piece, .context = &reading }, prefetch_pieces };
 	int error = open_tree(&reading, store, NULL, task);
 
 	reading.items = items;
@@ -366,7 +379,7 @@ struct member_tree {
 };
 
 struct job_reading {
-	struct reading reading; /* its tree is that of the member that was read last */
+	struct reading reading; /* must be first; its tree is that of the member that was read last */
 	struct piece_window window;
 	struct manifest_merge merge;
 	struct member_tree *members;
@@ -489,7 +502,7 @@ files_deliver_job(struct store_client *store, const char *id, struct output_item
 	json_t *own_request = call->request;
 	struct job_reading job = { .owners = json_object() };
 	const struct extent_source source = { piece_cache_get,
-		&(struct piece_cache){ .get = get_member_piece, .context = &job } };
+		&(struct piece_cache){ .get = get_member_piece, .context = &job }, prefetch_pieces };
 
 	call->request = request; /* from which the selection is read */
 	int error = select_objects(call, &filter, false, add_member, &job);

@@ -12,6 +12,7 @@
 #include "core/util/utf8.h"
 #include "lib/handle/handle.h"
 #include "lib/methods/output/fetch.h"
+#include "lib/store_client/overlap.h"
 
 struct piece_download {
 	struct returned_tree *tree;
@@ -64,7 +65,7 @@ ask_store(struct piece_download *download, bool patient)
 
 	store->patience_ms = patient ? patience_ms : 0;
 	const int error =
-	    store_get_piece(store, download->sha256, download->buffer, download->capacity, &download->size);
+	    overlap_get_piece(store, download->sha256, download->buffer, download->capacity, &download->size);
 	store->patience_ms = patience_ms;
 	fetch_note_store(store->call, &download->fetch, error);
 	download->tree->error = error == ZKQ_OK ? ZKQ_OK : call_check(store->call);

@@ -2,8 +2,8 @@
 /*
  * input.c: uploads and checks stored inputs; the methods input.put, input.get and input.read.
  *
- * An upload keeps its first error, and sends nothing after it. The list of pieces is stored last, and only then is the
- * input added to the task.
+ * An upload keeps its first error, and starts no piece after it. An input is added to the task only when all of its
+ * pieces and their list are stored.
  */
 #include "config.h"
 
@@ -24,6 +24,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/handle/silence.h"
+#include "lib/store_client/overlap.h"
 
 #define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")
 #define IDENTITY_SIZE (QUEUE_NAME_MAX + SHA256_HEX_SIZE + sizeof "/ -9223372036854775808 1")
@@ -124,6 +125,22 @@ upload_begin(struct upload *upload, const char *name, int64_t expected_size)
 	upload->began_ms = link_now_ms();
 }
 
+/* Sets the message for the result of a function of client.h, and returns that result. */
+static int
+explain_error(const struct upload *upload, int error)
+{
+	const struct store_client *client = &upload->client;
+
+	if (error == ZKQ_ENOSTORE)
+		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
+		    client->why);
+
+	/* Without a message, the error reply suggests a queue with a similar name. */
+	if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+		return error;
+	return call_fail(client->call, error, "cannot send %s: %s", upload->name, client->why);
+}
+
 static int
 ensure_piece(struct upload *upload, const char *data, size_t len, const char *sha256)
 {
@@ -141,15 +158,17 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 
 	error = store_has_piece(client, sha256);
 	if (error == ZKQ_ENOENT)
-		error = store_put_piece(client, sha256, data, len);
-	if (error == ZKQ_ENOSTORE)
-		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
-		    client->why);
+		error = overlap_put_piece(client, sha256, data, len);
+	return explain_error(upload, error);
+}
 
-	/* Without a message, the error reply suggests a queue with a similar name. */
-	if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
-		return error;
-	return call_fail(client->call, error, "cannot send %s: %s", upload->name, client->why);
+/* Waits for the pieces that are on their way. Returns upload->error. */
+static int
+finish_pieces(struct upload *upload)
+{
+	if (upload->error == ZKQ_OK)
+		upload->error = explain_error(upload, overlap_finish_uploads(&upload->client));
+	return upload->error;
 }
 
 /* Like upload_contents(), for a piece that does not count towards the size of the input, such as a manifest. */
@@ -247,7 +266,7 @@ upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 	if (upload->error != ZKQ_OK)
 		return upload->error;
 	sha256_hex(upload->list, upload->list_len, sha256);
-	if (upload_uncounted(upload, upload->list, upload->list_len, sha256))
+	if (upload_uncounted(upload, upload->list, upload->list_len, sha256) && finish_pieces(upload) == ZKQ_OK)
 		add_input(upload, kind, upload->size, sha256, task);
 	return upload->error;
 }
@@ -263,6 +282,8 @@ upload_end_tree(struct upload *upload, const struct manifest *manifest, json_t *
 			return upload->error;
 		return call_fail(upload->client.call, ZKQ_ESIZE, "cannot send the files: %s", report.message);
 	}
+	if (finish_pieces(upload) != ZKQ_OK)
+		return upload->error;
 	add_input(upload, INPUT_ARCHIVE, (int64_t)manifest_size(manifest), sha256, task);
 	manifest_digest(manifest, sha256);
 	put_string(task, "files_digest", sha256);
@@ -605,8 +626,8 @@ read_file(struct zkq_call *call, const json_t *request)
 	    &reader, &report);
 	struct manifest_entry *entry = manifest_find(&manifest, path);
 	if (entry && entry->type == ENTRY_FILE && entry->size <= READ_MAX)
-		manifest_read_contents(entry, &(struct extent_source){ piece_cache_get, &cache }, append_data, out,
-		    &report);
+		manifest_read_contents(entry, &(struct extent_source){ .get = piece_cache_get, .context = &cache },
+		    append_data, out, &report);
 	else
 		manifest_fail(&report, MANIFEST_INVALID, "it has no such file of at most 1 MiB");
 	if (fclose(out) != 0)

@@ -46,7 +46,7 @@ request_piece(struct feed *feed, const char *sha256, char *buffer, size_t *size)
 		return call_fail(feed->call, ZKQ_ESTOREDOWN, "%s: %s", feed->object.name, outage.why);
 	store->patience_ms = outage.why ? 0 : STORE_PATIENCE_MS;
 	const int error =
-	    buffer ? store_get_piece(store, sha256, buffer, PIECE_MAX, size) : store_has_piece(store, sha256);
+	    buffer ? overlap_get_piece(store, sha256, buffer, PIECE_MAX, size) : store_has_piece(store, sha256);
 	free(outage.why);
 	outage.why = error == ZKQ_ESTOREDOWN ? xstrdup(store->why) : NULL;
 	outage.retry_at_ms = link_now_ms() + (link_now_ms() - began_ms);
@@ -89,6 +89,8 @@ send_pieces(struct feed *feed, enum object_kind kind, const char *name, const ch
 		error = feed_get_piece(feed, pieces[i].sha256, &data, &len);
 		if (error == ZKQ_OK && len != pieces[i].size)
 			error = call_fail(feed->call, ZKQ_EDAMAGED, "%s: its size differs from the recorded one", name);
+		for (int next = i + 1; error == ZKQ_OK && next < count && next <= i + OVERLAP_DOWNLOADS_MAX; next++)
+			feed_prefetch(feed, pieces[next].sha256, pieces[next].size);
 		if (error == ZKQ_OK)
 			error = feed_write(feed, data, len);
 	}

@@ -283,6 +283,20 @@ feed_has_piece(const struct feed *feed, const char *space, const char *sha256)
 	return directory_can_access(feed->cache_fd, name, F_OK);
 }
 
+void
+feed_prefetch(const struct feed *feed, const char *sha256, size_t size)
+{
+	char name[NAME_MAX + 1];
+
+	format_cache_name(feed->supplier.space, sha256, name);
+	/* A call that has the turn for the piece is downloading it already. */
+	for (const struct turn *turn = turns; turn; turn = turn->next)
+		if (strcmp(turn->name, name) == 0)
+			return;
+	if (!feed_has_piece(feed, feed->supplier.space, sha256))
+		overlap_prefetch(&feed->store, sha256, size);
+}
+
 int
 feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len)
 {
@@ -458,8 +472,12 @@ feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const
 		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; i++) {
 			const char *data = piece_cache_get(&cache, &entry->extents[i]);
 
-			error = data ? feed_write(feed, data, entry->extents[i].len)
-				     : fail_tree(feed, "a piece is shorter than its list of files states");
+			if (!data)
+				return fail_tree(feed, "a piece is shorter than its list of files states");
+			for (size_t next = i + 1; next < entry->extent_count && next <= i + OVERLAP_DOWNLOADS_MAX;
+			     next++)
+				feed_prefetch(feed, entry->extents[next].piece, entry->extents[next].len);
+			error = feed_write(feed, data, entry->extents[i].len);
 		}
 	}
 	return error;

@@ -64,6 +64,8 @@ int feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint6
 int feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len);
 /* Returns whether the cache has a file for a piece, without verifying it. */
 bool feed_has_piece(const struct feed *feed, const char *space, const char *sha256);
+/* May start to download a piece that will be needed soon (overlap.h). Does not block. */
+void feed_prefetch(const struct feed *feed, const char *sha256, size_t size);
 /* Sends the next bytes of the object. */
 int feed_write(struct feed *feed, const char *data, size_t len);
 /* Reads from the transfer of any call of the stager. */

@@ -91,10 +91,31 @@ forward_piece(struct store_client *store, const struct piece *piece)
 	error = feed_read(call, data, piece->size);
 	call_set_timeout(call, -1);
 	if (error == ZKQ_OK)
-		error = store_put_piece(store, piece->sha256, data, piece->size);
+		error = overlap_put_piece(store, piece->sha256, data, piece->size);
 	forwarded--;
 	free(data);
 	return error;
+}
+
+/* Serves one request of a transfer, and sets *answer unless it fails. */
+static int
+serve_piece(struct store_client *store, const struct piece *piece, char *answer)
+{
+	int error;
+
+	if (piece->size > 0) {
+		error = forward_piece(store, piece);
+		*answer = overlap_has_uploads(store) ? PIECE_ACCEPTED : PIECE_STORED;
+		return error;
+	}
+	*answer = PIECE_STORED;
+	if (strcmp(piece->sha256, PIECE_FLUSH) == 0)
+		return overlap_finish_uploads(store);
+	error = store_has_piece(store, piece->sha256);
+	if (error != ZKQ_ENOENT)
+		return error;
+	*answer = PIECE_MISSING;
+	return ZKQ_OK;
 }
 
 /* The transfer runs as the task's user, but can do no harm: the store checks each piece against its name. */
@@ -113,10 +134,11 @@ forward_pieces(struct zkq_call *call, const json_t *request)
 	store.patience_ms = 0; /* until a piece has arrived, a copy on the disk loses nothing */
 	call_set_timeout(call, -1);
 	while ((error = feed_read(call, header, sizeof header)) == ZKQ_OK && piece_file_parse(header, &piece)) {
-		error = piece.size ? forward_piece(&store, &piece) : store_has_piece(&store, piece.sha256);
-		if (error != ZKQ_OK && (error != ZKQ_ENOENT || piece.size))
+		char answer;
+
+		error = serve_piece(&store, &piece, &answer);
+		if (error != ZKQ_OK)
 			return store_fail(&store, error, "the worker keeps its files for now");
-		const char answer = error == ZKQ_OK ? PIECE_STORED : PIECE_MISSING;
 		send(fd, &answer, 1, MSG_DONTWAIT);
 		store.patience_ms = STORE_PATIENCE_MS;
 		if (strcmp(known->store.space, store.space) != 0)

@@ -30,13 +30,14 @@ struct packer {
 	const struct manifest *given;
 	struct manifest_report *report;
 	bool to_store, store_failed;
+	bool needs_flush;    /* the stager has answered PIECE_ACCEPTED */
 	json_t *saved;       /* for the SHA-256 of a piece, whether it is known to be saved or to be missing */
 	uint64_t text_bytes; /* of the manifest */
 };
 
-/* Sends a piece, or with size 0 only its name. Returns whether the store has it then. */
-static bool
-call_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
+/* Sends a piece, or with size 0 only its name. Returns the answer, or 0 if the store has failed. */
+static char
+ask_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
 {
 	const int fd = packer->conf->stager_fd;
 	char answer = 0;
@@ -44,8 +45,26 @@ call_stager(struct packer *packer, const char *sha256, const char *data, size_t 
 	if (packer->store_failed || !piece_file_write(fd, sha256, data, size) || read(fd, &answer, 1) != 1)
 		packer->store_failed = true;
 	packer->conf->on_data(NULL, data, size);
-	put_bool(packer->saved, sha256, answer == PIECE_STORED);
-	return answer == PIECE_STORED;
+	packer->needs_flush |= answer == PIECE_ACCEPTED;
+	return answer;
+}
+
+/* Like ask_stager(), but records and returns whether the store will have the piece after flush_pieces(). */
+static bool
+call_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
+{
+	const char answer = ask_stager(packer, sha256, data, size);
+	const bool is_saved = answer == PIECE_STORED || answer == PIECE_ACCEPTED;
+
+	put_bool(packer->saved, sha256, is_saved);
+	return is_saved;
+}
+
+static void
+flush_pieces(struct packer *packer)
+{
+	if (packer->needs_flush && ask_stager(packer, PIECE_FLUSH, NULL, 0) != PIECE_STORED)
+		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
 }
 
 static bool
@@ -165,6 +184,7 @@ save_tree(const struct pack_conf *conf, const struct manifest *given, bool to_st
 			check_room(&packer, manifest_size(tree));
 		manifest_pack(tree, put_piece, &packer, &report->files);
 		manifest_store(tree, put_text, &packer, report->sha256, &report->files);
+		flush_pieces(&packer);
 		if (to_store && clock_boot_ms() > began_ms + STORE_RECHECK_MS)
 			confirm_pieces(&packer);
 		/* The task's result will refer to these files, so they must survive a crash of the machine. */
