@@ -11,11 +11,12 @@
 #include <stdlib.h>
 
 static atomic_int used;
+static atomic_int limit = SPARE_BUFFERS_MAX;
 
 char *
 spare_alloc(size_t size)
 {
-	char *buffer = used++ < SPARE_BUFFERS_MAX ? malloc(size) : NULL;
+	char *buffer = used++ < limit ? malloc(size) : NULL;
 
 	if (!buffer)
 		used--;
@@ -28,4 +29,10 @@ spare_free(char *buffer)
 	assert(buffer && used > 0);
 	free(buffer);
 	used--;
+}
+
+void
+spare_set_enabled(bool enabled)
+{
+	limit = enabled ? SPARE_BUFFERS_MAX : 0;
 }

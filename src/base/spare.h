@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #define SPARE_BUFFERS_MAX 4 /* lets one upload hash two more pieces while it sends two */
@@ -13,3 +14,5 @@
 char *spare_alloc(size_t size);
 /* buffer must not be NULL. */
 void spare_free(char *buffer);
+/* A process with a low memory limit must do without the buffers. They are enabled at first. */
+void spare_set_enabled(bool enabled);

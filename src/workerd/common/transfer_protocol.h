@@ -85,6 +85,7 @@ struct transfer_request {
 	enum transfer_kind kind;
 	bool has_fd[TRANSFER_FDS], is_reused;
 	mode_t umask;
+	uint64_t memory_bytes; /* the limit of the helper, which is that of the task; 0 = none */
 	size_t archive_len, list_count, share_count;
 };
 

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/spare.h"
 #include "core/model/limits.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
@@ -32,6 +33,8 @@
 #include "workerd/unprivileged/transfer/kept.h"
 #include "workerd/unprivileged/transfer/pack.h"
 #include "workerd/unprivileged/transfer/reuse.h"
+
+#define AMPLE_MEMORY_BYTES (512 << 20) /* spare buffers take 3% of it */
 
 /* The request that is being served. */
 static struct {
@@ -399,6 +402,7 @@ serve_request(void)
 	const char *directory = current.strings[STRING_DIRECTORY];
 
 	umask(current.request->umask);
+	spare_set_enabled(!current.request->memory_bytes || current.request->memory_bytes >= AMPLE_MEMORY_BYTES);
 	if (current.request->kind == TRANSFER_REMOVE)
 		remove_files(directory);
 	else if (chdir(directory) != 0)

@@ -314,6 +314,7 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	request.kind = conf->kind;
 	request.is_reused = conf->is_reused;
 	request.umask = conf->umask;
+	request.memory_bytes = conf->confinement->memory_bytes;
 	request.archive_len = conf->archive_len;
 	for (int i = 0; i < TRANSFER_FDS; i++)
 		if ((request.has_fd[i] = conf->fds[i] > 0))
