@@ -180,6 +180,7 @@ EXTRA_DIST += \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
 	%D%/store/test_input.py \
+	%D%/store/test_large.py \
 	%D%/store/test_output.py \
 	%D%/store/test_prune.py \
 	%D%/store/test_receive.py \

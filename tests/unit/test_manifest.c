@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/spare.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
 #include "files/manifest_tar.h"
@@ -88,7 +89,8 @@ static bool
 unpack(struct manifest *manifest)
 {
 	const int fd = open("out", O_PATH);
-	const struct extent_source source = { piece_cache_get, &(struct piece_cache){ .get = get_piece } };
+	const struct extent_source source = { .get = piece_cache_get,
+		.context = &(struct piece_cache){ .get = get_piece } };
 	const bool unpacked = manifest_unpack(manifest, fd, &source, &report);
 
 	manifest_finish_directories(manifest, fd);
@@ -132,6 +134,41 @@ START_TEST(a_tree_arrives_as_it_is_through_pieces)
 	}
 	ck_assert(!manifest_read_local(fd, "abs/x", &local) && errno == ELOOP);
 	manifest_free(&sent);
+}
+END_TEST
+
+static bool
+put_some_pieces(void *left, const char *data, size_t len, const char *sha256)
+{
+	(void)data, (void)len, (void)sha256;
+	ck_assert_int_ge(*(int *)left, 0);
+	return (*(int *)left)-- > 0;
+}
+
+/* A failure at any piece must return the buffers, which the second half then takes one by one. */
+START_TEST(spare_buffers_do_not_change_the_pieces)
+{
+	char roots[SPARE_BUFFERS_MAX][MANIFEST_SHA256_SIZE], *taken[SPARE_BUFFERS_MAX];
+	struct manifest manifest = { 0 };
+
+	run("mkdir in && for n in 0 1 17M 2 3 600K 7 700K 9; do head -c $n /dev/urandom >in/$n; done");
+	for (int count = 0; count < 8; count++) {
+		scan_in(&manifest);
+		ck_assert(!manifest_pack(&manifest, put_some_pieces, &(int){ count }, &(struct manifest_report){ 0 }));
+		manifest_free(&manifest);
+	}
+	for (int i = 0; i < SPARE_BUFFERS_MAX; i++) {
+		ck_assert_ptr_nonnull(taken[i] = spare_alloc(1));
+		scan_in(&manifest);
+		store(&manifest, roots[i]);
+		manifest_free(&manifest);
+		ck_assert_str_eq(roots[i], roots[0]);
+	}
+	ck_assert_ptr_null(spare_alloc(1));
+	for (int i = 0; i < SPARE_BUFFERS_MAX; i++)
+		spare_free(taken[i]);
+	ck_assert(manifest_load(&manifest, roots[0], NULL, get_piece, NULL, &report) && unpack(&manifest));
+	assert_same_trees();
 }
 END_TEST
 
@@ -305,7 +342,8 @@ END_TEST
 START_TEST(the_checksum_of_a_large_file_cannot_be_forged)
 {
 	struct manifest manifest = { 0 };
-	const struct extent_source source = { piece_cache_get, &(struct piece_cache){ .get = get_piece } };
+	const struct extent_source source = { .get = piece_cache_get,
+		.context = &(struct piece_cache){ .get = get_piece } };
 
 	run(_i ? "mkdir in && head -c 17M /dev/urandom >in/a" : "mkdir in && head -c 1M /dev/urandom >in/a");
 	scan_in(&manifest);
@@ -400,6 +438,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, set_up, tear_down);
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, a_tree_arrives_as_it_is_through_pieces);
+	tcase_add_test(tcase, spare_buffers_do_not_change_the_pieces);
 	tcase_add_test(tcase, a_tree_arrives_as_it_is_through_tar);
 	tcase_add_test(tcase, a_member_or_a_change_costs_little);
 	tcase_add_test(tcase, forged_manifests_are_refused);
