@@ -160,26 +160,43 @@ fail_writing(const char *path, struct manifest_report *report)
 	    path);
 }
 
+/* Returns the last component of path if it is in the same directory as the file previous, and otherwise NULL. */
+static const char *
+find_sibling_name(const char *path, const char *previous)
+{
+	const char *slash = strrchr(previous, '/');
+	const size_t len = slash ? (size_t)(slash + 1 - previous) : 0;
+
+	return strncmp(path, previous, len) == 0 && !strchr(path + len, '/') ? path + len : NULL;
+}
+
 bool
 manifest_unpack(struct manifest *manifest, int directory_fd, const struct extent_source *source,
     struct manifest_report *report)
 {
-	const char *base;
+	int parent = -1; /* if it is open, the directory of the previous entry */
 
 	EACH_ENTRY (entry, manifest) {
 		if (!manifest_check_entry(entry, report))
 			break;
+		const char *base = parent >= 0 ? find_sibling_name(entry->path, entry[-1].path) : NULL;
+
+		if (!base && parent >= 0) {
+			close(parent);
+			parent = -1;
+		}
 		if (entry->type == ENTRY_DELETED) {
 			if (!delete_path(directory_fd, entry->path))
 				fail_writing(entry->path, report);
 			continue;
 		}
-		const int parent = open_parent(directory_fd, entry->path, MISSING_REPLACES, &base);
+		if (!base)
+			parent = open_parent(directory_fd, entry->path, MISSING_REPLACES, &base);
 		if (parent < 0 || !place_entry(parent, base, entry, source, report))
 			fail_writing(entry->path, report);
-		if (parent >= 0)
-			close(parent);
 	}
+	if (parent >= 0)
+		close(parent);
 	return report->status == MANIFEST_OK;
 }
 
