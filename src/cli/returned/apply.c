@@ -294,12 +294,10 @@ static void
 on_data(void *context, json_t *item)
 {
 	struct work *work = context;
-	size_t len = 0;
-	char *data = get_bytes(item, "data", &len);
+	const json_t *data = json_object_get(item, "data"); /* task.files never encodes a streamed item */
 
-	write_data(work, data, len);
+	write_data(work, json_string_value(data), json_string_length(data));
 	files_show_progress("receiving", "files", (int64_t)work->received, (int64_t)work->expected);
-	free(data);
 }
 
 static void
