@@ -163,7 +163,8 @@ static const struct field run_fields[] = { TIME(rec_run, "at", at_ms),
 static const struct field try_fields[] = { { ROW(rec_try, "id", FIELD_ID, id) }, TIME(rec_try, "at", at_ms),
 	WORD(rec_try, "origin", trigger, run_trigger_word, RUN_TRIGGERS - 1, .lenient = true),
 	FIELD(rec_try, "by_user", by_user), FIELD(rec_try, "backfill", backfill), FIELD(rec_try, "variant", variant),
-	TIME(rec_try, "started", started_ms), DURATION(rec_try, "time_limit", time_limit_ms), END };
+	TIME(rec_try, "admitted", admitted_ms), TIME(rec_try, "started", started_ms),
+	DURATION(rec_try, "time_limit", time_limit_ms), END };
 
 static const struct field detailed_run_fields[] = { LIST(rec_cursor, "last", runs, run_count, run_fields), END };
 

@@ -39,6 +39,7 @@ struct ledger_schedule {
 	const char *follows, *overlap, *ends;
 	bool paused;
 	int64_t excused_ms; /* its last success, or the end of its last pause */
+	int64_t resumed_ms; /* the latter */
 	int64_t alerted_ms; /* the last message that it is overdue */
 };
 
@@ -172,14 +173,17 @@ check_alert(const struct ledger_schedule *schedule, int64_t start_ms)
 		    schedule->name, day_of(start_ms));
 }
 
-/* A user's try holds up the schedule once a regular one waits for it. */
+/* Only a pause excuses a hanging try. A regular one that waits for it needs a message from after its start. */
 static void
 check_hang(const struct ledger_schedule *schedule)
 {
-	const struct ledger_try *regular = find_live(schedule, true);
+	const struct ledger_try *regular = find_live(schedule, true), *oldest = find_live(schedule, false);
 
+	if (oldest && !schedule->paused && now_ms() > MAX(oldest->released_ms, schedule->resumed_ms) + DEADLINE)
+		ck_assert_msg(schedule->alerted_ms >= oldest->released_ms,
+		    "R9: the try of %s for day %d hangs without a message", schedule->name, oldest->day);
 	if (regular && now_ms() > regular->released_ms + DEADLINE)
-		check_alert(schedule, find_live(schedule, false)->started_ms);
+		check_alert(schedule, oldest->started_ms);
 }
 
 /* A waiting regular run has no task, so only the table shows it. */
@@ -343,7 +347,7 @@ pause_or_resume(struct ledger_schedule *schedule)
 	if (schedule->paused) {
 		person_delete(cluster, path);
 		schedule->paused = false;
-		schedule->excused_ms = now_ms();
+		schedule->excused_ms = schedule->resumed_ms = now_ms();
 	} else if (choose(2)) {
 		person_make(cluster, path, "");
 		schedule->paused = true;

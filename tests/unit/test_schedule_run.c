@@ -367,6 +367,30 @@ START_TEST(test_overdue_with_an_unfinished_run)
 }
 END_TEST
 
+/* Whoever has submitted a try, and whatever has changed or succeeded since, its hang is reported within a day. */
+START_TEST(test_nothing_hides_a_hanging_try)
+{
+	const int64_t hour_ms = 3600 * 1000, admitted_ms = 1000 * hour_ms;
+	const struct rec_schedule monthly = { .times = "@monthly", .overlap = _i % 2 ? OVERLAP_ALLOW : OVERLAP_SKIP };
+	struct rec_try try = { .at_ms = 31 * 24 * hour_ms,
+		.by_user = _i != 1,
+		.trigger = _i / 2 % 2 ? RUN_DATED : RUN_REGULAR,
+		.admitted_ms = admitted_ms,
+		.started_ms = _i < 4 ? admitted_ms : 0 };
+	struct rec_cursor table = { .at_ms = try.at_ms, .live = &try, .live_count = 1 };
+	struct calendar calendar;
+	char why[CRON_EXPR_WHY_SIZE];
+
+	ck_assert(schedule_calendar(&monthly, "s", &calendar.times, &calendar.zone, why));
+	for (int hours = -1; hours < 100; hours++) {
+		table.done_ms = admitted_ms + hours * hour_ms;
+		ck_assert_int_eq(overdue_deadline_ms(&monthly, &calendar, &table, table.done_ms),
+		    admitted_ms + 24 * hour_ms + 10 * 60000);
+		ck_assert_int_eq(overdue_cause_ms(&calendar, &table, admitted_ms + 100 * hour_ms), admitted_ms);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -385,6 +409,7 @@ main(void)
 	tcase_add_test(tcase, test_clock_set_back);
 	tcase_add_loop_test(tcase, test_each_run_is_counted_once, 0, 4);
 	tcase_add_loop_test(tcase, test_overdue, 0, 5);
+	tcase_add_loop_test(tcase, test_nothing_hides_a_hanging_try, 0, 8);
 	tcase_add_loop_test(tcase, test_overdue_with_an_unfinished_run, 0, 7);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

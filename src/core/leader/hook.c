@@ -472,8 +472,8 @@ track_problem(struct dispatcher *d, struct txn *txn, const struct entry *entry, 
 	const int64_t dismissed_ms = table && table->dismissed_ms <= entry->ctime_ms ? table->dismissed_ms : 0;
 
 	if (record->problem == PROBLEM_SCHEDULE_OVERDUE)
-		changed_ms =
-		    MAX(changed_ms, schedule_overdue_cause_ms(hooks->queue, record->problem_subject, entry->ctime_ms));
+		changed_ms = MAX(entry->changed_ms,
+		    schedule_overdue_cause_ms(hooks->queue, record->problem_subject, entry->ctime_ms));
 	marker.report.at_ms = (uint64_t)entry->ctime_ms;
 	marker.report.cause = record->cause;
 	marker.report.minute = (uint32_t)(clock_for_deadlines(d->tree) / 60000);

@@ -1079,9 +1079,7 @@ schedule_overdue_cause_ms(const struct queue *queue, const char *name, int64_t n
 
 	if (!schedule || is_suspended(schedule) || schedule->overdue_ms > now_ms)
 		return 0;
-	const int64_t done_ms = schedule->table.done_ms <= now_ms ? schedule->table.done_ms : 0;
-
-	return MAX(done_ms, overdue_stuck_since_ms(&schedule->calendar, &schedule->table, now_ms));
+	return overdue_cause_ms(&schedule->calendar, &schedule->table, now_ms);
 }
 
 void

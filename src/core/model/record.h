@@ -914,6 +914,7 @@ struct rec_try {
 	bool by_user;          /* a client has submitted it, so it does not count for the overlap policy */
 	int64_t backfill;      /* a number that the tries of one backfill share; 0 = none */
 	int64_t variant;       /* a hash of the variables and arguments of a manual run, below 2^31; 0 = none */
+	int64_t admitted_ms;   /* when it entered the table, on the server clock; 0 = unknown */
 	int64_t started_ms;    /* since when the leader has seen it execute, on the server clock; 0 = it does not */
 	int64_t time_limit_ms; /* the longest that it can execute, from overdue_time_limit_ms(); 0 = unknown */
 };

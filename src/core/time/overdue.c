@@ -109,8 +109,9 @@ find_end_of_limit(const struct calendar *calendar, const struct rec_cursor *tabl
 	return 0;
 }
 
-int64_t
-overdue_deadline_ms(const struct rec_schedule *schedule, const struct calendar *calendar,
+/* Returns when the next success is due, or NEVER. */
+static int64_t
+find_success_deadline(const struct rec_schedule *schedule, const struct calendar *calendar,
     const struct rec_cursor *table, int64_t changed_ms)
 {
 	const int64_t unfinished_ms = find_oldest_unfinished(schedule, table);
@@ -131,14 +132,38 @@ overdue_deadline_ms(const struct rec_schedule *schedule, const struct calendar *
 	return MAX(deadline_ms, MIN(find_end_of_limit(calendar, table), deadline_ms + WAIT_MAX_MS));
 }
 
+/* Returns when a try has been unfinished for too long, whatever other runs have done, or NEVER. */
+static int64_t
+find_try_deadline(const struct rec_cursor *table, const struct rec_try *try)
+{
+	if (try->variant || !try->admitted_ms)
+		return NEVER;
+	const int64_t deadline_ms = MAX(try->admitted_ms, table->paused_ms) + WAIT_MAX_MS + GRACE_MS;
+	const int64_t limit_ms = try->started_ms && try->time_limit_ms ? try->started_ms + try->time_limit_ms : 0;
+
+	return MAX(deadline_ms, MIN(limit_ms, deadline_ms + WAIT_MAX_MS));
+}
+
+int64_t
+overdue_deadline_ms(const struct rec_schedule *schedule, const struct calendar *calendar,
+    const struct rec_cursor *table, int64_t changed_ms)
+{
+	int64_t deadline_ms = find_success_deadline(schedule, calendar, table, changed_ms);
+
+	for (int i = 0; i < table->live_count; i++)
+		deadline_ms = MIN(deadline_ms, find_try_deadline(table, &table->live[i]));
+	return deadline_ms;
+}
+
 static bool
 is_stuck(const struct calendar *calendar, const struct rec_cursor *table, int64_t begin_ms, int64_t now_ms)
 {
 	return is_blocked(table, begin_ms) || find_expected_end(calendar, table, begin_ms) + GRACE_MS <= now_ms;
 }
 
-int64_t
-overdue_stuck_since_ms(const struct calendar *calendar, const struct rec_cursor *table, int64_t now_ms)
+/* Returns when the run began to execute or to wait that holds up the schedule beyond its own deadline, or 0. */
+static int64_t
+find_stuck_since(const struct calendar *calendar, const struct rec_cursor *table, int64_t now_ms)
 {
 	const struct rec_run *waiting = run_table_oldest_waiting(table);
 	int64_t begin_ms = waiting ? waiting->at_ms : 0;
@@ -151,4 +176,16 @@ overdue_stuck_since_ms(const struct calendar *calendar, const struct rec_cursor 
 		}
 	}
 	return begin_ms && begin_ms <= now_ms && is_stuck(calendar, table, begin_ms, now_ms) ? begin_ms : 0;
+}
+
+int64_t
+overdue_cause_ms(const struct calendar *calendar, const struct rec_cursor *table, int64_t now_ms)
+{
+	const int64_t stuck_ms = find_stuck_since(calendar, table, now_ms);
+
+	/* Successes beside a hanging try are no news. */
+	for (const struct rec_try *try = table->live; try < table->live + table->live_count; try++)
+		if (find_try_deadline(table, try) <= now_ms)
+			return MAX(stuck_ms, try->admitted_ms);
+	return MAX(stuck_ms, table->done_ms <= now_ms ? table->done_ms : 0);
 }

@@ -241,8 +241,10 @@ create_run(struct arena *arena, const struct schedule_run_input *input, struct s
 
 	assert(decision->created_run_ms == 0);
 	run_table_start_try(arena, cursor,
-	    &(struct rec_try){
-		.id = input->next, .at_ms = at_ms, .time_limit_ms = overdue_time_limit_ms(input->schedule) });
+	    &(struct rec_try){ .id = input->next,
+		.at_ms = at_ms,
+		.admitted_ms = input->now_ms,
+		.time_limit_ms = overdue_time_limit_ms(input->schedule) });
 	schedule_run_miss_overtaken(arena, input, decision);
 	decision->changed = true;
 	decision->created_run_ms = at_ms;
