@@ -47,7 +47,7 @@ struct ledger_try {
 	struct ledger_schedule *schedule;
 	struct task_id id;
 	int day;
-	int64_t at_ms, released_ms, started_ms; /* 0 = not yet */
+	int64_t at_ms, released_ms, started_ms, ended_ms; /* 0 = not yet */
 	bool is_regular;
 	enum task_state end; /* STATE_WAITING = unfinished */
 };
@@ -127,7 +127,7 @@ is_loaded(int day, bool ignores_cancelled)
 			continue;
 		if (!try->end)
 			return false;
-		if (!last || try->at_ms >= last->at_ms)
+		if (!last || try->ended_ms >= last->ended_ms)
 			last = try;
 	}
 	return last && last->end == STATE_DONE && !(runs_on(&load, day) && time_on(&load, day) > now_ms());
@@ -258,6 +258,7 @@ record_progress(struct ledger_try *try, const struct change *change, const struc
 		try->started_ms = now_ms();
 	if (change->kind != CHANGE_CREATE || node->kind != NODE_RESULT)
 		return;
+	try->ended_ms = now_ms();
 	try->end = strstr(change->blob->data, "\"state\":\"cancelled\"") ? STATE_CANCELLED : STATE_FAILED;
 	if (strstr(change->blob->data, "\"state\":\"done\"")) {
 		try->end = STATE_DONE;

@@ -166,13 +166,13 @@ find_date_before(const struct followed *followed, int64_t day)
 	return last_ms;
 }
 
-/* One day of the source. */
+/* The state of the source on one day. */
 struct date {
 	int64_t at_ms; /* the time that decides its state; 0 = the source does not run on that day */
 	bool has_succeeded;
 };
 
-/* A day has several times if the source was moved after its run. The last one with an outcome then decides. */
+/* A day has several times if the source was moved after its run. The try that ended last then decides. */
 static struct date
 examine_day(const struct followed *followed, int64_t day)
 {
@@ -181,6 +181,7 @@ examine_day(const struct followed *followed, int64_t day)
 	const int64_t end_ms = find_day_start(&followed->calendar->zone, day + 1);
 	const int64_t scheduled_ms = schedule_next_ms(followed->calendar, start_ms - 1);
 	struct date date = { .at_ms = scheduled_ms < end_ms ? scheduled_ms : 0 };
+	int64_t decided_ms = 0;
 
 	if (date.at_ms > table->at_ms)
 		return date; /* its regular run is still to come */
@@ -195,10 +196,12 @@ examine_day(const struct followed *followed, int64_t day)
 			continue;
 		if (run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms))
 			return (struct date){ .at_ms = run->at_ms };
-		if (run->state == STATE_DONE && !run->other_date)
-			date = (struct date){ run->at_ms, true };
-		else if (!date.has_succeeded || task_state_is_failure(run->state))
-			date = (struct date){ run->at_ms, false };
+		const int64_t ended_ms = run->reason ? 0 : MAX(run->at_ms, run->ended_ms);
+
+		if (ended_ms < decided_ms)
+			continue;
+		decided_ms = ended_ms;
+		date = (struct date){ run->at_ms, run->state == STATE_DONE && !run->other_date };
 	}
 	return date;
 }

@@ -454,6 +454,35 @@ class Runs(unittest.TestCase):
         self.assertEqual(zkq("logs", "--no-header", first).stdout, f"{bad}\n")
         self.cluster.audit()
 
+    def test_queued_follower_never_outlasts_the_success_of_its_source(self):
+        zkq = self.zkq
+        zone, today = zone_at_noon()
+        self.set_load("--tz=" + zone, "--at=02:00")
+        loaded = zkq("cron", "run", "--wait", "--date=" + today, "load").stdout.strip()
+        zkq("cron", "set", "mart", "--tz=" + zone, "--every=1s", "--follows=load@today", "--where=worker==w2", "true")
+        mart = self.cluster.wait(
+            lambda: zkq("status", "--schedule=mart", "-o", "id", "--no-header").stdout.split(), 60, "the mart is queued"
+        )[0]
+        zkq("cron", "set", "mart", "--at=02:00")
+        self.client.write("bad-" + today, "")
+        for command in (
+            ("cron", "run", "--date=" + today, "load"),
+            ("cron", "run", "--again", f"--date={days_ago(1)}..{today}", "load"),
+            ("cron", "set", "load", "--at=23:00"),
+            ("retry", "--again", loaded),
+        ):
+            done = zkq(*command, code=None)
+            self.assertIn("zkq cancel default.", done.stderr, command)
+            self.assertNotEqual(done.returncode, 0)
+        for _ in range(2):
+            zkq("cron", "run", "--wait", "--date=" + days_ago(1), "load")
+
+        zkq("cancel", "--schedule=mart", "--yes")
+        self.cluster.wait(lambda: not self.cluster.live(), 60, "the mart is cancelled")
+        zkq("cron", "run", "--wait", "--date=" + today, "load", code=3)
+        retry = zkq("retry", mart).stdout.strip()
+        self.assertIn(retry + "  BLOCKED: waits for the run of load", zkq("cron", "show", "mart").stdout)
+
     def test_files_may_reverse_the_order(self):
         def apply(first, second, code=0):
             self.client.write(

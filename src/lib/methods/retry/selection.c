@@ -16,7 +16,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/util/date.h"
-#include "lib/methods/schedule/table.h"
+#include "lib/methods/schedule/pairs.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
@@ -189,7 +189,9 @@ derive_turn(const struct retry_task *task)
 	int64_t at_ms;
 
 	if (time && date_parse_time(time, &at_ms) && at_ms % 1000 == 0)
-		return (struct turn){ .at_ms = at_ms, .trigger = task->dated ? RUN_DATED : RUN_REGULAR };
+		return (struct turn){
+			.at_ms = at_ms, .trigger = task->dated ? RUN_DATED : RUN_REGULAR, .wait = TURN_WAIT
+		};
 	return (struct turn){ .at_ms = link_wall_ms() | 1, .trigger = RUN_MANUAL, .variant = task->result.variant };
 }
 
@@ -259,10 +261,6 @@ check_runs(struct retry_set *set)
 	struct cached_schedule *cache = NULL;
 	int error = ZKQ_OK;
 
-	/* A user who gives the id of a superseded run means it. */
-	if (json_object_get(set->call->request, "ids"))
-		return ZKQ_OK;
-
 	EACH_RETRY_TASK (set, task) {
 		struct cached_schedule *entry;
 		struct turn turn;
@@ -270,8 +268,12 @@ check_runs(struct retry_set *set)
 		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
 		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &entry);
-		if (error == ZKQ_OK && entry->schedule.is_valid)
+		/* A user who gives the id of a superseded run means it. */
+		if (error == ZKQ_OK && entry->schedule.is_valid && !json_object_get(set->call->request, "ids"))
 			check_run(set, task, &turn, &entry->schedule.table);
+		if (error == ZKQ_OK && task->selected && turn.trigger != RUN_MANUAL)
+			error = pairs_check_repetition(set->call, task->id.queue, turn.schedule, &entry->schedule,
+			    &turn.at_ms, 1);
 		if (error != ZKQ_OK)
 			break;
 	}

@@ -13,7 +13,7 @@
 
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/record.h"
-#include "lib/methods/schedule/table.h"
+#include "lib/reader/get.h"
 
 struct pair {
 	const char *follower;
@@ -168,6 +168,112 @@ check_followers(struct zkq_call *call, const char *queue, const json_t *record)
 	return ZKQ_OK;
 }
 
+/* New tries of a source. */
+struct repetition {
+	const char *queue, *name;
+	const struct loaded_schedule *source;
+	const int64_t *times_ms;
+	int count;
+};
+
+/* Returns whether one of the tries is for a date from that of first_ms to that of last_ms. */
+static bool
+repeats_dates(const struct repetition *repetition, int64_t first_ms, int64_t last_ms)
+{
+	const struct zone *zone = &repetition->source->calendar.zone;
+	const int64_t first_day = schedule_day(zone, first_ms), last_day = schedule_day(zone, last_ms);
+
+	for (int i = 0; i < repetition->count; i++) {
+		const int64_t day = schedule_day(zone, repetition->times_ms[i]);
+
+		if (day >= first_day && day <= last_day)
+			return true;
+	}
+	return false;
+}
+
+static bool
+repeats_success(const struct repetition *repetition)
+{
+	const struct rec_cursor *table = &repetition->source->table;
+
+	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
+		if (run->state == STATE_DONE && run->trigger != RUN_MANUAL &&
+		    repeats_dates(repetition, run->at_ms, run->at_ms))
+			return true;
+	return false;
+}
+
+/* The table shows a start only after some seconds, so the task itself is read. */
+static int
+require_start(struct zkq_call *call, const char *source, const char *follower, const struct rec_try *try)
+{
+	const char *id = task_id_format(&call->arena, &try->id);
+	json_auto_t *task = NULL;
+	const int error = get_task(call, id, &task);
+
+	if (error != ZKQ_OK)
+		return error == ZKQ_ENOENT ? ZKQ_OK : error;
+	if (get_count(task, "attempt") || get_time(task, "started") || get_time(task, "ended"))
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EINVAL,
+	    "%s would repeat a date that a queued run of %s is about to use; let that run start, or cancel it first: "
+	    "zkq cancel %s",
+	    source, follower, id);
+}
+
+static int
+check_released_tries(struct zkq_call *call, const struct repetition *repetition, const char *name)
+{
+	struct loaded_schedule follower;
+	int error = schedule_load(call, repetition->queue, name, &follower);
+	const struct followed followed = schedule_as_followed(&call->arena, follower.record.follows, repetition->source,
+	    &(struct waiting_tries){ 0 });
+
+	for (int i = 0; error == ZKQ_OK && i < follower.table.live_count; i++) {
+		const struct rec_try *try = &follower.table.live[i];
+		const struct needed_times needed = followed_find_needed(&followed, &follower.calendar, try->at_ms);
+
+		if (try->trigger != RUN_MANUAL && repeats_dates(repetition, needed.first_ms, needed.last_ms))
+			error = require_start(call, repetition->name, name, try);
+	}
+	return error;
+}
+
+int
+pairs_check_repetition(struct zkq_call *call, const char *queue, const char *name, const struct loaded_schedule *source,
+    const int64_t *times_ms, int count)
+{
+	const struct repetition repetition = { queue, name, source, times_ms, count };
+	json_auto_t *followers = NULL;
+
+	/* Finding the followers costs a read for each schedule of the queue. */
+	if (!source->is_valid || follow_find_conflict(&source->calendar, &source->calendar) ||
+	    !repeats_success(&repetition))
+		return ZKQ_OK;
+	int error = describe_schedules(call, (struct schedule_query){ .queue = queue, .follows = name }, &followers);
+
+	EACH_ITEM (follower, followers)
+		if (error == ZKQ_OK)
+			error = check_released_tries(call, &repetition, get_string(follower, "name"));
+	return error;
+}
+
+/* A source that is moved to a later hour runs again on the same day. */
+static int
+check_next_run(struct zkq_call *call, const char *queue, const json_t *record)
+{
+	const char *name = get_string(call->request, "name");
+	struct loaded_schedule source;
+	const int error = schedule_load(call, queue, name, &source);
+
+	if (error != ZKQ_OK || !schedule_parse_calendar(name, record, &source.calendar))
+		return error;
+	const int64_t next_ms = schedule_next_ms(&source.calendar, link_wall_ms());
+
+	return next_ms == NEVER ? ZKQ_OK : pairs_check_repetition(call, queue, name, &source, &next_ms, 1);
+}
+
 static bool
 differs(const json_t *old, const json_t *new, const char *key)
 {
@@ -185,6 +291,8 @@ pairs_check_stored(struct zkq_call *call, const char *queue, const json_t *old)
 		error = check_source(call, queue, record);
 	if (error == ZKQ_OK && is_moved && !get_bool(call->request, "ignore_followers"))
 		error = check_followers(call, queue, record);
+	if (error == ZKQ_OK && is_moved && old)
+		error = check_next_run(call, queue, record);
 	return error;
 }
 

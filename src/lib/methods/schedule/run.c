@@ -23,6 +23,7 @@
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/merge.h"
+#include "lib/methods/schedule/pairs.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/methods/schedule/zones.h"
@@ -940,6 +941,8 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		error = check_zone_rule(runs, runs->times[i]);
 	if (error == ZKQ_OK)
 		error = check_needed_runs(runs);
+	if (error == ZKQ_OK && runs->turn.trigger != RUN_MANUAL)
+		error = pairs_check_repetition(call, queue, name, &runs->schedule, runs->times, runs->count);
 	if (error == ZKQ_OK)
 		error = choose_replaced(runs);
 	if (error == ZKQ_OK && is_range)
