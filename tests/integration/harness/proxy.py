@@ -154,6 +154,7 @@ class Loop:
             self._interest(pair.server)
 
     def _write(self, side):
+        was_full = side.held_bytes > HELD_MAX
         now = time.monotonic()
         blocked = False
         while side.held and side.held[0][0] <= now:
@@ -172,7 +173,7 @@ class Loop:
                 side.held[0][1] = side.held[0][1][sent:]
         if not side.held:
             self.holding.discard(side)
-        if blocked != side.blocked or side.held_bytes > HELD_MAX:
+        if blocked != side.blocked or was_full:
             side.blocked = blocked
             self._interest(side)
             self._interest(side.pair.other(side))
