@@ -200,6 +200,21 @@ START_TEST(success_counts_only_for_its_own_date)
 }
 END_TEST
 
+/* The source has been moved, and has two times on one day. */
+START_TEST(try_that_ended_last_decides_a_date)
+{
+	static const enum task_state states[] = { STATE_DONE, STATE_FAILED, STATE_CANCELLED };
+	const struct followed followed = { .table = &table, .calendar = &calendar };
+	const int64_t times_ms[] = { FIRST_MS + DAY_MS / 12, FIRST_MS + DAY_MS / 6 };
+
+	set_times("@daily");
+	run(times_ms[0], RUN_REGULAR, STATE_DONE);
+	run(times_ms[1], RUN_REGULAR, STATE_DONE);
+	run(times_ms[_i % 2], RUN_DATED, states[_i / 2]);
+	ck_assert_int_eq(find_obstacle(&followed, "@hourly", times_ms[1]) == 0, states[_i / 2] == STATE_DONE);
+}
+END_TEST
+
 START_TEST(finds_a_source_that_can_be_later)
 {
 	static const struct {
@@ -283,6 +298,7 @@ main(void)
 	tcase_add_loop_test(tcase, weekly_follower_needs_every_day, 0, 4);
 	tcase_add_test(tcase, forgotten_date_releases_no_follower);
 	tcase_add_test(tcase, success_counts_only_for_its_own_date);
+	tcase_add_loop_test(tcase, try_that_ended_last_decides_a_date, 0, 6);
 	tcase_add_test(tcase, finds_a_source_that_can_be_later);
 	tcase_add_test(tcase, only_the_same_variant_ends_a_failure);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);

@@ -458,7 +458,10 @@ class Runs(unittest.TestCase):
         zkq = self.zkq
         zone, today = zone_at_noon()
         self.set_load("--tz=" + zone, "--at=02:00")
-        loaded = zkq("cron", "run", "--wait", "--date=" + today, "load").stdout.strip()
+        self.client.write("bad-" + today, "")
+        failed = zkq("cron", "run", "--wait", "--date=" + today, "load", code=3).stdout.strip()
+        os.remove(self.client.path("bad-" + today))
+        zkq("cron", "run", "--wait", "--date=" + today, "load")
         zkq("cron", "set", "mart", "--tz=" + zone, "--every=1s", "--follows=load@today", "--where=worker==w2", "true")
         mart = self.cluster.wait(
             lambda: zkq("status", "--schedule=mart", "-o", "id", "--no-header").stdout.split(), 60, "the mart is queued"
@@ -469,7 +472,7 @@ class Runs(unittest.TestCase):
             ("cron", "run", "--date=" + today, "load"),
             ("cron", "run", "--again", f"--date={days_ago(1)}..{today}", "load"),
             ("cron", "set", "load", "--at=23:00"),
-            ("retry", "--again", loaded),
+            ("retry", failed),
         ):
             done = zkq(*command, code=None)
             self.assertIn("zkq cancel default.", done.stderr, command)
