@@ -24,7 +24,7 @@ struct change {
 	const char *earlier_id;               /* of the task that has returned it; likewise */
 	const struct timespec *submitted;     /* the start of an earlier command that has made the entry; likewise */
 	bool is_corrected;                    /* that command may have sent other files than this one; likewise */
-	bool is_sent_to_source;               /* as in struct versions; likewise */
+	enum source_input source_input;       /* as in struct versions; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
 

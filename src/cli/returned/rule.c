@@ -91,8 +91,10 @@ decide_deletion(const struct versions *versions)
 {
 	const struct manifest_entry *sent = get_own_sent(versions), *local = versions->local;
 
-	if (local->type == ENTRY_DELETED || (!sent && !versions->is_sent_to_source))
+	if (local->type == ENTRY_DELETED || (!sent && versions->source_input == SOURCE_NOT_SENT))
 		return DECISION_KEEP;
+	if (!sent && versions->source_input == SOURCE_UNRECORDED)
+		return DECISION_UNRECORDED;
 	if (is_as_delivered(versions))
 		return DECISION_DELETE;
 	const bool is_unchanged = sent ? is_as_sent(sent, local) : history_is_based_on(versions->returned, local);

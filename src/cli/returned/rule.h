@@ -23,6 +23,7 @@ enum decision {
 	DECISION_SENT_TARGET,  /* it is a symbolic link, and the task has changed the copy of its target */
 	DECISION_HARD_LINK,    /* it has another name that was sent too, whose copy the task has not changed */
 	DECISION_THROUGH_LINK, /* the task has deleted or emptied it, and it is below a symbolic link */
+	DECISION_UNRECORDED,   /* a source has deleted it, and no note shows from where that source was sent it */
 	DECISION_OBSTACLE,     /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
@@ -31,16 +32,23 @@ enum decision {
 	DECISION_EXCLUDED, /* like DECISION_SKIP, but nothing else matches one of the patterns */
 };
 
+/* Whether an earlier command has sent a path from this directory to a source. Only the history has the version. */
+enum source_input {
+	SOURCE_NOT_SENT,
+	SOURCE_SENT,
+	SOURCE_UNRECORDED,
+};
+
 /* The versions of one path. An absent local or returned file has the type ENTRY_DELETED. */
 struct versions {
 	const struct manifest_entry *sent;    /* to this member or its source stages; NULL = not sent */
 	const struct manifest_entry *earlier; /* from a result that this one supersedes; NULL = none */
 	const struct manifest_entry *returned, *local;
-	bool is_sent_to_source; /* an earlier command has sent the path to a source; only the history has the version */
-	bool is_untouched;      /* since the submission, only this process has changed the local path */
-	bool is_outdated;       /* the local file has changed since the returned one, or its base, was submitted */
-	bool is_shared;         /* the task has got the sent file without its write permissions */
-	bool is_named;          /* a pattern is exactly the path */
+	enum source_input source_input;
+	bool is_untouched; /* since the submission, only this process has changed the local path */
+	bool is_outdated;  /* the local file has changed since the returned one, or its base, was submitted */
+	bool is_shared;    /* the task has got the sent file without its write permissions */
+	bool is_named;     /* a pattern is exactly the path */
 	bool is_requested; /* a pattern other than "." and "*" covers the path, so it may be an up-to-date output */
 	bool is_from_here; /* every file that the task was given with its own path has come from this directory */
 };

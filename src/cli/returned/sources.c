@@ -77,9 +77,10 @@ find_sources(json_t *receiver)
 	return sources;
 }
 
-/* Appends the entry of a path to found, if a source stage was sent it. Returns 0 or the exit code. */
+/* Appends the version of a returned entry that a source stage was sent to found. Returns 0 or the exit code. */
 static int
-find_in_stages(const struct sources *sources, const char *queue, const char *path, struct manifest *found)
+find_in_stages(const struct sources *sources, const char *queue, const struct manifest_entry *returned,
+    struct manifest *found)
 {
 	const char *label;
 	const json_t *stage;
@@ -87,9 +88,11 @@ find_in_stages(const struct sources *sources, const char *queue, const char *pat
 	json_object_foreach (sources->stages, label, stage) {
 		const bool selects_files =
 		    json_object_get(stage, "send_each") || json_object_get(stage, "send_each_base64");
-		const unsigned unwanted = selects_files ? ENTRY_EXTERNAL : ENTRY_EXTERNAL | ENTRY_MEMBER;
+		/* Without a base, the file was created in the cluster, and the sent one belongs to another member. */
+		const unsigned unwanted =
+		    selects_files && history_has_base(returned) ? ENTRY_EXTERNAL : ENTRY_EXTERNAL | ENTRY_MEMBER;
 		const struct manifest_entry *entry;
-		const int code = fetch_sent_entry(queue, json_object_get(stage, "files"), path, &entry);
+		const int code = fetch_sent_entry(queue, json_object_get(stage, "files"), returned->path, &entry);
 
 		if (code != 0)
 			return code;
@@ -101,16 +104,20 @@ find_in_stages(const struct sources *sources, const char *queue, const char *pat
 	return 0;
 }
 
-static bool
-is_among_inputs(const struct sources *sources, const char *path)
+static enum source_input
+find_in_inputs(const struct sources *sources, const char *path)
 {
+	enum source_input found = SOURCE_NOT_SENT;
 	const char *id;
 	const json_t *inputs;
 
-	json_object_foreach (sources->inputs, id, inputs)
+	json_object_foreach (sources->inputs, id, inputs) {
 		if (local_inputs_export_covers(inputs, path))
-			return true;
-	return false;
+			return SOURCE_SENT;
+		if (json_is_null(inputs))
+			found = SOURCE_UNRECORDED;
+	}
+	return found;
 }
 
 int
@@ -129,8 +136,8 @@ sources_find_sent(struct delivery *delivery, const char *queue, json_t *stage)
 			continue;
 		if (!sources.stages)
 			sources = find_sources(stage);
-		code = find_in_stages(&sources, queue, path, &found);
-		change->is_sent_to_source = has_base && is_among_inputs(&sources, path);
+		code = find_in_stages(&sources, queue, change->entry, &found);
+		change->source_input = has_base ? find_in_inputs(&sources, path) : SOURCE_NOT_SENT;
 	}
 
 	EACH_ENTRY (entry, &found)

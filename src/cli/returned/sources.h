@@ -16,7 +16,7 @@
 json_t *sources_add_task(const json_t *task, json_t *files);
 /*
  * Looks up the sent files that a result changes, and that delivery->sent lacks. Adds those of its source stages to that
- * manifest, and sets is_sent_to_source for those of other commands. stage is from sources_add_task(). Calls methods.
+ * manifest, and sets source_input for those of other commands. stage is from sources_add_task(). Calls methods.
  * Returns 0, or the exit code after printing an error.
  */
 int sources_find_sent(struct delivery *delivery, const char *queue, json_t *stage);

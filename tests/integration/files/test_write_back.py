@@ -214,13 +214,24 @@ class WriteBack(unittest.TestCase):
         ]
         client, other = self.new_client(*names), self.new_client(*names)
         sources = [one.submit("--send=in", "--exclude=excluded", "--return=in", "true") for one in (client, other)]
-        for option, left in (
-            ("--after=" + sources[0], names),
-            ("--receive=" + sources[1], names),
-            ("--receive=" + sources[0], names[::2]),
+        for option, left, code in (
+            ("--after=" + sources[0], names, 0),
+            ("--receive=" + sources[1], names, 125),
+            ("--receive=" + sources[0], names[::2], 0),
         ):
-            self.run_forged(client, [option, "--return=."], lines, 0)
+            self.run_forged(client, [option, "--return=."], lines, code)
             self.assertEqual(sorted(read_files(client.directory)), left)
+
+    def test_deletion_spares_the_input_of_another_member(self):
+        client = self.new_client("in/1", "in/2")
+        client.zkq(
+            "run",
+            "--file=-",
+            text="return: in\nstages:\n"
+            "  a: {array: 1-2, send: 'in/{}', shell: '[ {} = 2 ] || echo new >in/2'}\n"
+            "  b: {array: 1-2, receive-each: a, shell: '[ {} = 2 ] || rm in/2'}",
+        )
+        self.assertEqual(read_files(client.directory), {"in/1": "in/1", "in/2": "in/2"})
 
     def test_deletion_passes_from_members_to_their_receiver(self):
         client = self.new_client("in/1", "in/2", "in/3", "in/4")
