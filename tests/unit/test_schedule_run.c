@@ -375,6 +375,7 @@ START_TEST(test_nothing_hides_a_hanging_try)
 	struct rec_try try = { .at_ms = 31 * 24 * hour_ms,
 		.by_user = _i != 1,
 		.trigger = _i / 2 % 2 ? RUN_DATED : RUN_REGULAR,
+		.variant = _i == 0,
 		.admitted_ms = admitted_ms,
 		.started_ms = _i < 4 ? admitted_ms : 0 };
 	struct rec_cursor table = { .at_ms = try.at_ms, .live = &try, .live_count = 1 };
@@ -388,6 +389,8 @@ START_TEST(test_nothing_hides_a_hanging_try)
 		    admitted_ms + 24 * hour_ms + 10 * 60000);
 		ck_assert_int_eq(overdue_cause_ms(&calendar, &table, admitted_ms + 100 * hour_ms), admitted_ms);
 	}
+	/* The hang does not hide that the next month has no success either. */
+	ck_assert_int_eq(overdue_cause_ms(&calendar, &table, admitted_ms + 1000 * hour_ms), table.done_ms);
 }
 END_TEST
 

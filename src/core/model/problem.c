@@ -123,7 +123,7 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 	} else if (schedule->overdue) {
 		problem.code = PROBLEM_SCHEDULE_OVERDUE;
 		problem.effect =
-		    schedule->has_live_run ? "its last run has not ended in time" : "no run has succeeded in time";
+		    schedule->has_live_run ? "a run has not ended in time" : "no run has succeeded in time";
 	} else {
 		return NULL;
 	}

@@ -136,7 +136,7 @@ find_success_deadline(const struct rec_schedule *schedule, const struct calendar
 static int64_t
 find_try_deadline(const struct rec_cursor *table, const struct rec_try *try)
 {
-	if (try->variant || !try->admitted_ms)
+	if (!try->admitted_ms)
 		return NEVER;
 	const int64_t deadline_ms = MAX(try->admitted_ms, table->paused_ms) + WAIT_MAX_MS + GRACE_MS;
 	const int64_t limit_ms = try->started_ms && try->time_limit_ms ? try->started_ms + try->time_limit_ms : 0;
@@ -178,14 +178,27 @@ find_stuck_since(const struct calendar *calendar, const struct rec_cursor *table
 	return begin_ms && begin_ms <= now_ms && is_stuck(calendar, table, begin_ms, now_ms) ? begin_ms : 0;
 }
 
+/* Returns when the latest overdue try was admitted, or 0. Those since the last success are one outage. */
+static int64_t
+find_latest_hang(const struct rec_cursor *table, int64_t now_ms)
+{
+	int64_t admitted_ms = 0;
+
+	for (int i = 0; i < table->live_count && admitted_ms <= table->done_ms; i++)
+		if (find_try_deadline(table, &table->live[i]) <= now_ms)
+			admitted_ms = table->live[i].admitted_ms;
+	return admitted_ms;
+}
+
 int64_t
 overdue_cause_ms(const struct calendar *calendar, const struct rec_cursor *table, int64_t now_ms)
 {
-	const int64_t stuck_ms = find_stuck_since(calendar, table, now_ms);
+	const int64_t hang_ms = find_latest_hang(table, now_ms);
+	const int64_t cause_ms = MAX(hang_ms, find_stuck_since(calendar, table, now_ms));
+	const int64_t next_ms = find_next_time(calendar, table, table->done_ms);
 
-	/* Successes beside a hanging try are no news. */
-	for (const struct rec_try *try = table->live; try < table->live + table->live_count; try++)
-		if (find_try_deadline(table, try) <= now_ms)
-			return MAX(stuck_ms, try->admitted_ms);
-	return MAX(stuck_ms, table->done_ms <= now_ms ? table->done_ms : 0);
+	/* Beside a hanging try, a success is news only once the following one is overdue. */
+	if (table->done_ms > now_ms || (hang_ms && (next_ms == NEVER || !is_stuck(calendar, table, next_ms, now_ms))))
+		return cause_ms;
+	return MAX(cause_ms, table->done_ms);
 }
