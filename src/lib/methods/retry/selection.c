@@ -208,8 +208,6 @@ retry_make_turn(const struct retry_task *task, struct turn *turn)
 	strcpy(turn->schedule, name);
 	turn->backfill = 0;
 	turn->width = 0;
-	if (task->result.outcome.started_wall_ms)
-		turn->wait = TURN_NO_WAIT;
 	return true;
 }
 

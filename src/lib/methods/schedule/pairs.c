@@ -192,11 +192,17 @@ repeats_dates(const struct repetition *repetition, int64_t first_ms, int64_t las
 	return false;
 }
 
+/* A time without a row may have succeeded before the source was removed and created again. */
 static bool
-repeats_success(const struct repetition *repetition)
+may_repeat_success(const struct repetition *repetition)
 {
 	const struct rec_cursor *table = &repetition->source->table;
 
+	if (!repeats_dates(repetition, 0, link_wall_ms()))
+		return false;
+	for (int i = 0; i < repetition->count; i++)
+		if (!run_table_find(table, repetition->times_ms[i]))
+			return true;
 	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
 		if (run->state == STATE_DONE && run->trigger != RUN_MANUAL &&
 		    repeats_dates(repetition, run->at_ms, run->at_ms))
@@ -204,9 +210,9 @@ repeats_success(const struct repetition *repetition)
 	return false;
 }
 
-/* The table shows a start only after some seconds, so the task itself is read. */
+/* A try that seems to have started counts too, because an assigned task may still be waiting on its worker. */
 static int
-require_start(struct zkq_call *call, const char *source, const char *follower, const struct rec_try *try)
+check_released_try(struct zkq_call *call, const char *source, const char *follower, const struct rec_try *try)
 {
 	const char *id = task_id_format(&call->arena, &try->id);
 	json_auto_t *task = NULL;
@@ -214,10 +220,10 @@ require_start(struct zkq_call *call, const char *source, const char *follower, c
 
 	if (error != ZKQ_OK)
 		return error == ZKQ_ENOENT ? ZKQ_OK : error;
-	if (get_count(task, "attempt") || get_time(task, "started") || get_time(task, "ended"))
+	if (get_bool(json_object_get(json_object_get(task, "task"), "lineage"), "ignore_follows"))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
-	    "%s would repeat a date that a queued run of %s is about to use; let that run start, or cancel it first: "
+	    "%s would repeat a date that an unfinished run of %s uses; let that run end, or cancel it first: "
 	    "zkq cancel %s",
 	    source, follower, id);
 }
@@ -235,7 +241,7 @@ check_released_tries(struct zkq_call *call, const struct repetition *repetition,
 		const struct needed_times needed = followed_find_needed(&followed, &follower.calendar, try->at_ms);
 
 		if (try->trigger != RUN_MANUAL && repeats_dates(repetition, needed.first_ms, needed.last_ms))
-			error = require_start(call, repetition->name, name, try);
+			error = check_released_try(call, repetition->name, name, try);
 	}
 	return error;
 }
@@ -249,7 +255,7 @@ pairs_check_repetition(struct zkq_call *call, const char *queue, const char *nam
 
 	/* Finding the followers costs a read for each schedule of the queue. */
 	if (!source->is_valid || follow_find_conflict(&source->calendar, &source->calendar) ||
-	    !repeats_success(&repetition))
+	    !may_repeat_success(&repetition))
 		return ZKQ_OK;
 	int error = describe_schedules(call, (struct schedule_query){ .queue = queue, .follows = name }, &followers);
 
@@ -269,6 +275,7 @@ check_next_run(struct zkq_call *call, const char *queue, const json_t *record)
 
 	if (error != ZKQ_OK || !schedule_parse_calendar(name, record, &source.calendar))
 		return error;
+	source.is_valid = true;
 	const int64_t next_ms = schedule_next_ms(&source.calendar, link_wall_ms());
 
 	return next_ms == NEVER ? ZKQ_OK : pairs_check_repetition(call, queue, name, &source, &next_ms, 1);
@@ -291,7 +298,7 @@ pairs_check_stored(struct zkq_call *call, const char *queue, const json_t *old)
 		error = check_source(call, queue, record);
 	if (error == ZKQ_OK && is_moved && !get_bool(call->request, "ignore_followers"))
 		error = check_followers(call, queue, record);
-	if (error == ZKQ_OK && is_moved && old)
+	if (error == ZKQ_OK && is_moved)
 		error = check_next_run(call, queue, record);
 	return error;
 }

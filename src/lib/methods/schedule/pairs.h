@@ -16,7 +16,7 @@ int pairs_check_stored(struct zkq_call *call, const char *queue, const json_t *o
 int pairs_check_planned(struct zkq_call *call, const json_t *source);
 /*
  * Refuses new tries of the named source at these times if their dates have released a follower's try that has not
- * started. That try would start even if they fail. Blocks.
+ * ended. That try would go ahead even if they fail. Blocks.
  */
 int pairs_check_repetition(struct zkq_call *call, const char *queue, const char *name,
     const struct loaded_schedule *source, const int64_t *times_ms, int count);
