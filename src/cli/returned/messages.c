@@ -61,9 +61,9 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_THROUGH_LINK] =
 		    "is below a symbolic link, through which nothing is deleted or emptied; run the command in the "
 		    "directory that it leads to",
-		[DECISION_UNRECORDED] =
-		    "may have been sent to a source that no zkq command is known to have submitted from "
-		    "this directory; move your copy away, and run the command again",
+		[DECISION_UNCERTAIN] =
+		    "came from another task, and is not known to be a copy of your file; move yours away, "
+		    "and run the command again",
 		[DECISION_INPUT] = "differs from the returned copy of an input file; to get that version, move yours "
 				   "away, or give its exact name to --return",
 	};

@@ -240,7 +240,7 @@ decide_without_parent(const struct delivery *delivery, const struct change *chan
 
 	if (change->entry->type == ENTRY_DELETED) {
 		const bool is_new_link = above && above->entry->type == ENTRY_LINK;
-		const bool was_sent = change->source_input == SOURCE_SENT || manifest_find(&delivery->sent, path);
+		const bool was_sent = change->source_input != SOURCE_NOT_SENT || manifest_find(&delivery->sent, path);
 
 		if (!delivery->is_download && !is_new_link && was_sent &&
 		    fstatat(parent, path + change->place.name_at, &file, AT_SYMLINK_NOFOLLOW) == 0)

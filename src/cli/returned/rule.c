@@ -93,8 +93,8 @@ decide_deletion(const struct versions *versions)
 
 	if (local->type == ENTRY_DELETED || (!sent && versions->source_input == SOURCE_NOT_SENT))
 		return DECISION_KEEP;
-	if (!sent && versions->source_input == SOURCE_UNRECORDED)
-		return DECISION_UNRECORDED;
+	if (!sent && versions->source_input == SOURCE_UNCERTAIN)
+		return DECISION_UNCERTAIN;
 	if (is_as_delivered(versions))
 		return DECISION_DELETE;
 	const bool is_unchanged = sent ? is_as_sent(sent, local) : history_is_based_on(versions->returned, local);

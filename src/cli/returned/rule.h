@@ -23,7 +23,7 @@ enum decision {
 	DECISION_SENT_TARGET,  /* it is a symbolic link, and the task has changed the copy of its target */
 	DECISION_HARD_LINK,    /* it has another name that was sent too, whose copy the task has not changed */
 	DECISION_THROUGH_LINK, /* the task has deleted or emptied it, and it is below a symbolic link */
-	DECISION_UNRECORDED,   /* a source has deleted it, and no note shows from where that source was sent it */
+	DECISION_UNCERTAIN,    /* the task has deleted a received file, which may or may not be a copy of it */
 	DECISION_OBSTACLE,     /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
@@ -36,7 +36,7 @@ enum decision {
 enum source_input {
 	SOURCE_NOT_SENT,
 	SOURCE_SENT,
-	SOURCE_UNRECORDED,
+	SOURCE_UNCERTAIN, /* a source has no note, or the history does not begin with the sent file */
 };
 
 /* The versions of one path. An absent local or returned file has the type ENTRY_DELETED. */

@@ -77,10 +77,9 @@ find_sources(json_t *receiver)
 	return sources;
 }
 
-/* Appends the version of a returned entry that a source stage was sent to found. Returns 0 or the exit code. */
+/* Appends the version of a path that a source stage was sent to found. Returns 0 or the exit code. */
 static int
-find_in_stages(const struct sources *sources, const char *queue, const struct manifest_entry *returned,
-    struct manifest *found)
+find_in_stages(const struct sources *sources, const char *queue, struct change *change, struct manifest *found)
 {
 	const char *label;
 	const json_t *stage;
@@ -88,18 +87,20 @@ find_in_stages(const struct sources *sources, const char *queue, const struct ma
 	json_object_foreach (sources->stages, label, stage) {
 		const bool selects_files =
 		    json_object_get(stage, "send_each") || json_object_get(stage, "send_each_base64");
-		/* Without a base, the file was created in the cluster, and the sent one belongs to another member. */
-		const unsigned unwanted =
-		    selects_files && history_has_base(returned) ? ENTRY_EXTERNAL : ENTRY_EXTERNAL | ENTRY_MEMBER;
+		const unsigned unwanted = selects_files ? ENTRY_EXTERNAL : ENTRY_EXTERNAL | ENTRY_MEMBER;
 		const struct manifest_entry *entry;
-		const int code = fetch_sent_entry(queue, json_object_get(stage, "files"), returned->path, &entry);
+		const int code = fetch_sent_entry(queue, json_object_get(stage, "files"), change->entry->path, &entry);
 
 		if (code != 0)
 			return code;
-		if (entry && !(entry->flags & unwanted)) {
+		if (!entry || entry->flags & unwanted)
+			continue;
+		if (!(entry->flags & ENTRY_MEMBER) || history_has_base(change->entry)) {
 			manifest_add(found, entry);
 			break;
 		}
+		/* The file was created in the cluster, and the sent one may belong to another member. */
+		change->source_input = SOURCE_UNCERTAIN;
 	}
 	return 0;
 }
@@ -115,7 +116,7 @@ find_in_inputs(const struct sources *sources, const char *path)
 		if (local_inputs_export_covers(inputs, path))
 			return SOURCE_SENT;
 		if (json_is_null(inputs))
-			found = SOURCE_UNRECORDED;
+			found = SOURCE_UNCERTAIN;
 	}
 	return found;
 }
@@ -136,8 +137,8 @@ sources_find_sent(struct delivery *delivery, const char *queue, json_t *stage)
 			continue;
 		if (!sources.stages)
 			sources = find_sources(stage);
-		code = find_in_stages(&sources, queue, change->entry, &found);
 		change->source_input = has_base ? find_in_inputs(&sources, path) : SOURCE_NOT_SENT;
+		code = find_in_stages(&sources, queue, change, &found);
 	}
 
 	EACH_ENTRY (entry, &found)

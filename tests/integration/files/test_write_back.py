@@ -230,6 +230,7 @@ class WriteBack(unittest.TestCase):
             text="return: in\nstages:\n"
             "  a: {array: 1-2, send: 'in/{}', shell: '[ {} = 2 ] || echo new >in/2'}\n"
             "  b: {array: 1-2, receive-each: a, shell: '[ {} = 2 ] || rm in/2'}",
+            code=125,
         )
         self.assertEqual(read_files(client.directory), {"in/1": "in/1", "in/2": "in/2"})
 
