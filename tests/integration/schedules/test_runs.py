@@ -486,6 +486,13 @@ class Runs(unittest.TestCase):
         retry = zkq("retry", mart).stdout.strip()
         self.assertIn(retry + "  BLOCKED: waits for the run of load", zkq("cron", "show", "mart").stdout)
 
+    def test_plain_run_that_counts_as_a_retry_waits(self):
+        zone, today = zone_at_noon()
+        self.set_load("--tz=" + zone, "--at=02:00")
+        self.zkq("cron", "set", "mart", "--tz=" + zone, "--at=02:00", "--follows=load", "false")
+        self.zkq("cron", "run", "--wait", "--date=" + today, "--ignore-follows", "mart", code=1)
+        self.assertIn("waits for the run of load for " + today, self.zkq("cron", "run", "mart").stderr)
+
     def test_files_may_reverse_the_order(self):
         def apply(first, second, code=0):
             self.client.write(

@@ -257,7 +257,9 @@ choose_present_time(struct runs *runs)
 static enum turn_wait
 choose_wait(const struct runs *runs)
 {
-	return runs->is_dated && !get_bool(runs->call->request, "ignore_follows") ? TURN_WAIT : TURN_NO_WAIT;
+	if (runs->turn.trigger == RUN_MANUAL || get_bool(runs->call->request, "ignore_follows"))
+		return TURN_NO_WAIT;
+	return TURN_WAIT;
 }
 
 static bool
