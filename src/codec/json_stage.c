@@ -587,6 +587,22 @@ is_left_out(struct compiler *c, uint32_t number)
 	return c->next_left_out == number;
 }
 
+/* The results of members that are left out pass their hold and start time on to the next retry. */
+static const struct job_stage *
+make_skipped_stage(struct compiler *c, const struct job_stage *common)
+{
+	struct job_stage *skipped = (void *)arena_copy(c->arena, common, sizeof *common);
+	struct condition *list = arena_alloc(c->arena, ((size_t)common->condition_count + 1) * sizeof *list);
+
+	skipped->conditions = list;
+	skipped->condition_count = 0;
+	for (int i = 0; i < common->condition_count; i++)
+		if (common->conditions[i].kind == CONDITION_HOLD || common->conditions[i].kind == CONDITION_AT)
+			list[skipped->condition_count++] = common->conditions[i];
+	list[skipped->condition_count++] = c->never_met;
+	return skipped;
+}
+
 static const char *
 add_stage(struct compiler *c, const struct stage *stage)
 {
@@ -602,10 +618,8 @@ add_stage(struct compiler *c, const struct stage *stage)
 	common->key_hash = affinity_hash(stage->spec.affinity);
 	c->fingerprint = (c->fingerprint * 31 + task_fingerprint(&c->scratch, &stage->spec)) * 31 +
 	    text_hash(stage->numbers, strlen(stage->numbers));
-	struct job_stage *skipped = (void *)arena_copy(c->arena, common, sizeof *common);
+	const struct job_stage *skipped = make_skipped_stage(c, common);
 
-	skipped->conditions = (void *)arena_copy(c->arena, &c->never_met, sizeof c->never_met);
-	skipped->condition_count = 1;
 	for (uint32_t position = 0; !why && numbers_next(&numbers, &number); position++)
 		why = add_member(c, stage, is_left_out(c, number) ? skipped : common, position, number);
 	close_stage(c);

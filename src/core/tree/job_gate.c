@@ -214,7 +214,7 @@ wake_members(struct tree *tree, struct job *job)
 		for (int i = 0; i < count; i++) {
 			struct task *task = job_member(job, waiters[i]);
 
-			if (task && task->phase == TASK_BLOCKED)
+			if (task && task_is_parked(task))
 				task_proceed(tree, task);
 		}
 		free(waiters);

@@ -127,6 +127,26 @@ class Corrections(unittest.TestCase):
         zkq("cancel", task)
         zkq("retry", "--no-deps", "--wait", task)
 
+    def test_skipped_members_keep_their_holds_and_times(self):
+        """They neither keep their job from ending, nor lose these in a retry that leaves them out."""
+        zkq = self.client.zkq
+        self.client.write(
+            "p.yaml",
+            "stages: {a: {shell: 'test $FIXED'}, b: {shell: 'test $FIXED'},\n"
+            "  held: {shell: 'true', after: b}, delayed: {shell: 'true', after: b}}",
+        )
+        job = self.client.submit("--hold", "p.yaml")
+        zkq("hold", job + "/held")
+        zkq("update", "--start-at=6h", job + "/delayed", code=None)
+        zkq("release", job)
+        self.assertEqual(self.cluster.result(job)["state"], "failed")
+        job = zkq("retry", job + "/a").stdout.strip()
+        self.cluster.result(job)
+        job = zkq("retry", "--env=FIXED=1", job).stdout.strip()
+        zkq("wait", job + "/b")
+        for state in "held", "delayed":
+            self.assertEqual(json.loads(zkq("show", "--json", f"{job}/{state}").stdout)["items"][0]["state"], state)
+
     def test_overlapping_dependencies_are_shown(self):
         self.client.write(
             "p.yaml",
