@@ -716,3 +716,32 @@ def test_more_futures_than_the_server_has_connections(client):
     with zkq.Executor(client=client, mode="at-most-once") as executor:
         futures = [executor.submit(abs, -number) for number in range(300)]
     assert [future.result() for future in futures] == list(range(300))
+
+
+@pytest.mark.parametrize("child", ["multiprocessing", "joblib"])
+def test_cwd_gives_no_process_other_modules(script, tmp_path, child):
+    """Neither an edit of the shared project nor a file with the name of a standard module takes effect."""
+    pytest.importorskip(child)
+    start = {
+        "multiprocessing": "multiprocessing.get_context('spawn').Pool(1).apply(describe)",
+        "joblib": "joblib.Parallel(2)([joblib.delayed(describe)()])[0]",
+    }
+    (tmp_path / "common").mkdir()
+    (tmp_path / "common/statistics.py").write_text("def mean(values): return 0")
+    (tmp_path / "common/model.py").write_text(
+        f"import {child}, statistics\n"
+        "def describe(): return statistics.mean([1, 3]), __file__\n"
+        "def run():\n"
+        "    with open(__file__, 'w') as file: file.write('def describe(): pass')\n"
+        f"    return describe(), {start[child]}\n"
+    )
+    program = """
+        import os, sys, zkq
+        sys.path.append(os.path.abspath("common"))
+        import model
+        values = zkq.Executor(cwd=".").submit(model.run).result()
+        assert values == (model.describe(),) * 2, values
+    """
+    process = script(program)
+    errors = process.communicate(timeout=120)[1]
+    assert process.returncode == 0, errors

@@ -57,6 +57,7 @@ MAPPED_MIN = 16 << 20  # smaller buffers are copied, because each mapping holds 
 FORWARD_INTERVAL_S = 0.2  # how long the output of a batch may be delayed
 LEFT_FILES_MAX = 5  # the files that a warning names
 EXIT_CALL_FAILED = 65  # EX_DATAERR, which is never blamed on the worker; see HEALTH in zkq-worker(8)
+CHILD_IMPORT = "import sys; sys.path[:] = path; import zkq_runner; "
 PROTOCOL = 5  # passes arrays without copying them
 REPORT_PROTOCOL = 4  # older versions of Python can write it, which the report of a version mismatch needs
 THREAD_VARIABLES = [f"{name}_NUM_THREADS" for name in "BLIS MKL NUMBA NUMEXPR OMP OPENBLAS RAYON".split()]
@@ -236,13 +237,17 @@ class LocalFinder:
     """
 
     def __init__(self, scratch: str, has_cwd: bool) -> None:
-        with open(LOCAL_FILE, encoding="utf-8") as file:
+        with open(f"{scratch}/{LOCAL_FILE}", encoding="utf-8") as file:
             places, self._expected, copies = json.load(file)
         self._places = {name: [os.path.normpath(f"{scratch}/{one}") for one in places[name]] for name in places}
         self._copies = {top: f"{scratch}/{copies[top]}" for top in copies if has_cwd and os.access(top, os.R_OK)}
         sys.path[:0] = filter(os.path.isdir, {scratch}.union(*self._places.values()).difference(sys.path))
-        # The interpreters that multiprocessing and joblib start inherit only the search path.
-        sys.path[:0] = sorted(set(map(os.path.dirname, self._copies)))
+        self._scratch = scratch
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Unpickling installs the finder in a new interpreter. Without cwd, the search path is all that it needs."""
+        code = CHILD_IMPORT + "sys.meta_path.insert(0, zkq_runner.LocalFinder(scratch, True))"
+        return exec, (code if self._copies else "", {"path": sys.path, "scratch": self._scratch})
 
     def find_spec(self, name: str, path: Any, target: object = None) -> importlib.machinery.ModuleSpec | None:
         if name in self._places:
@@ -321,7 +326,7 @@ class ScriptCopy:
             for name in [name for name, value in definitions.items() if not can_dump(value)]:
                 del members[name], definitions[name]
             parts = dump(definitions)
-        code = "import sys; sys.path[:] = path; import zkq_runner; zkq_runner.prepare_child(data)"
+        code = CHILD_IMPORT + "zkq_runner.prepare_child(data)"
         return exec, (code, {"path": sys.path, "data": b"".join(parts)})
 
 
@@ -330,16 +335,25 @@ class SpawnHook:
 
     They cannot import the script, and a Pool would wait forever for a child that lacks its function. This is a finder
     that finds nothing, because importing multiprocessing in advance would slow down every task.
+
+    They also get the LocalFinder, and so do the children of loky, which joblib uses.
     """
 
     _is_installed = False
 
     def find_spec(self, name: str, path: object, target: object = None) -> None:
         if name in ("multiprocessing.popen_forkserver", "multiprocessing.popen_spawn_posix") and not self._is_installed:
-            spawn: Any = importlib.import_module("multiprocessing.spawn")
-            get_data = spawn.get_preparation_data
-            spawn.get_preparation_data = lambda name: {**get_data(name), "zkq_script": ScriptCopy()}
+            self._extend_preparation("multiprocessing.spawn", ScriptCopy())
             self._is_installed = True
+        elif name.endswith("loky.backend.popen_loky_posix"):
+            self._extend_preparation(name.rpartition(".")[0] + ".spawn")
+
+    @staticmethod
+    def _extend_preparation(module: str, *objects: object) -> None:
+        spawn: Any = importlib.import_module(module)
+        get_data = spawn.get_preparation_data
+        finders = [finder for finder in sys.meta_path if isinstance(finder, LocalFinder)]
+        spawn.get_preparation_data = lambda *args, **options: {**get_data(*args, **options), "zkq": [finders, objects]}
 
 
 def prepare_child(definitions: bytes) -> None:
