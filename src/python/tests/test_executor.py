@@ -718,22 +718,31 @@ def test_more_futures_than_the_server_has_connections(client):
     assert [future.result() for future in futures] == list(range(300))
 
 
-@pytest.mark.parametrize("child", ["multiprocessing", "joblib"])
-def test_cwd_gives_no_process_other_modules(script, tmp_path, child):
+@pytest.mark.parametrize(
+    "child, start",
+    [
+        ("multiprocessing", "multiprocessing.get_context('spawn').Pool(1).apply(describe)"),
+        (
+            "multiprocessing",
+            "os.chdir('common') or multiprocessing.set_forkserver_preload(['model'])"
+            " or multiprocessing.get_context('forkserver').Pool(1).apply(describe)",
+        ),
+        ("joblib", "in_loky(in_loky, describe)"),
+    ],
+    ids=["spawn", "forkserver", "loky"],
+)
+def test_cwd_gives_no_process_other_modules(script, tmp_path, child, start):
     """Neither an edit of the shared project nor a file with the name of a standard module takes effect."""
     pytest.importorskip(child)
-    start = {
-        "multiprocessing": "multiprocessing.get_context('spawn').Pool(1).apply(describe)",
-        "joblib": "joblib.Parallel(2)([joblib.delayed(describe)()])[0]",
-    }
     (tmp_path / "common").mkdir()
     (tmp_path / "common/statistics.py").write_text("def mean(values): return 0")
     (tmp_path / "common/model.py").write_text(
-        f"import {child}, statistics\n"
+        f"import {child}, os, statistics\n"
+        "def in_loky(f, *args): return joblib.Parallel(2, backend='loky')([joblib.delayed(f)(*args)])[0]\n"
         "def describe(): return statistics.mean([1, 3]), __file__\n"
         "def run():\n"
         "    with open(__file__, 'w') as file: file.write('def describe(): pass')\n"
-        f"    return describe(), {start[child]}\n"
+        f"    return describe(), {start}\n"
     )
     program = """
         import os, sys, zkq

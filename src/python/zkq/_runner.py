@@ -246,10 +246,13 @@ class LocalFinder:
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Unpickling installs the finder in a new interpreter. Without cwd, the search path is all that it needs."""
-        code = CHILD_IMPORT + "sys.meta_path.insert(0, zkq_runner.LocalFinder(scratch, True))"
+        code = CHILD_IMPORT + "sys.meta_path[:0] = zkq_runner.LocalFinder(scratch, True), zkq_runner.SpawnHook()"
         return exec, (code if self._copies else "", {"path": sys.path, "scratch": self._scratch})
 
     def find_spec(self, name: str, path: Any, target: object = None) -> importlib.machinery.ModuleSpec | None:
+        if name == "multiprocessing.popen_forkserver" and self._copies:
+            # The fork server has no finder, so it would preload the shared project's modules.
+            importlib.import_module("multiprocessing.forkserver").set_forkserver_preload([])
         if name in self._places:
             return self._move_to_project(self._find_top_level(name))
         copies = [copy for directory in path or () for copy in translate(str(directory), self._copies.items())]
@@ -358,7 +361,8 @@ class SpawnHook:
 
 def prepare_child(definitions: bytes) -> None:
     """Load a ScriptCopy."""
-    sys.meta_path[:] = [SpawnHook(), *sys.meta_path, PlaceholderImporter()]
+    others = [finder for finder in sys.meta_path if not isinstance(finder, SpawnHook)]
+    sys.meta_path[:] = [SpawnHook(), *others, PlaceholderImporter()]
     vars(sys.modules["__main__"]).update(pickle.loads(definitions))
 
 
