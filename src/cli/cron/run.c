@@ -256,7 +256,7 @@ print_wait(const char *name, const json_t *run)
 
 	cli_message("%s: %s %s", name, cron_clock(get_string(run, "scheduled_time"), time),
 	    print_advice(get_string(run, "detail")));
-	cli_message_once("%s: to run without waiting, repeat the command with --ignore-follows", name);
+	cli_message_once("%s: to run without waiting, give both --date and --ignore-follows", name);
 }
 
 /* Returns a new reference to an array of the runs in a reply of schedule.run. */
