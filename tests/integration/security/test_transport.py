@@ -144,9 +144,9 @@ class Transport(unittest.TestCase):
             connections, pass_on = set(), proxy.pass_on
             proxy.pass_on = lambda pair, *rest: connections.add(pair) or pass_on(pair, *rest)
             with open(cluster.folder + "/large", "wb") as file:
-                file.write(random.Random(1).randbytes(20 << 20))
+                file.write(random.Random(1).randbytes(44 << 20))
             cluster.submit("--hold", "--send=large", "--", "true")
-            self.assertEqual(len(connections), 1)
+            self.assertLessEqual(len(connections), 3)  # for two pieces at once, and the question about the next
 
             (task,) = cluster.submit("--wait", "--", "echo", "short")
             cluster.environment["LD_DEBUG"] = "files"
