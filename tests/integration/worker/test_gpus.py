@@ -7,7 +7,8 @@ from harness import conditions
 from harness.stories import Cluster, Ledger
 
 PRIVATE_DEV = (
-    "mount -t tmpfs -o mode=755 none /mnt && cp -a /dev/null /dev/urandom /mnt && mount --bind /mnt /dev && "
+    "mount -t tmpfs -o mode=755 none /sys/class && cp -a /dev/null /dev/urandom /sys/class && "
+    "mount --bind /sys/class /dev && "
     'mount -t tmpfs none /sys/class && (cd /dev && %s) && exec "$@"'
 )
 NVIDIA = "for name in nvidia2 nvidia5 nvidiactl nvidia-uvm; do cp -a null $name; done"
