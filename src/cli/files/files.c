@@ -32,6 +32,7 @@ static struct {
 static json_t *packed;         /* the texts of the manifests that this command has made, by their digests */
 static json_t *sent_checksums; /* of the files that this command has sent, by their names */
 static json_t *sent_elsewhere; /* likewise their directories, if those are not the current one */
+static json_t *packed_paths;   /* see files_get_packed_paths() */
 
 void
 files_warn_about_hidden(const char *name, const char *option)
@@ -110,6 +111,16 @@ add_directories(const struct manifest *manifest)
 }
 
 static void
+add_packed_paths(const struct manifest *manifest)
+{
+	if (!packed_paths)
+		packed_paths = json_object();
+	EACH_ENTRY (entry, manifest)
+		if (!(entry->flags & ENTRY_EXTERNAL))
+			json_object_set_new_nocheck(packed_paths, entry->path, json_true());
+}
+
+static void
 remember_packed(const json_t *reply)
 {
 	json_t *text = json_object_get(reply, "manifest");
@@ -123,6 +134,7 @@ remember_packed(const json_t *reply)
 	manifest_parse(&manifest, json_string_value(text), json_string_length(text), &(struct manifest_report){ 0 });
 	files_add_checksums(&manifest);
 	add_directories(&manifest);
+	add_packed_paths(&manifest);
 	manifest_free(&manifest);
 }
 
@@ -276,6 +288,12 @@ files_has_packed(const char *name)
 		if (json_object_getn(sent_checksums, name, (size_t)(slash - name)))
 			return true;
 	return json_object_get(sent_checksums, name) != NULL;
+}
+
+json_t *
+files_get_packed_paths(void)
+{
+	return packed_paths;
 }
 
 const char *

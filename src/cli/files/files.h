@@ -44,5 +44,7 @@ json_t *files_take_checksums(void);
 void files_add_checksums(const struct manifest *manifest);
 /* Returns whether they include a path of a manifest. */
 bool files_has_packed(const char *name);
+/* Returns a borrowed object, or NULL, whose keys are the paths of all packed entries that are not ENTRY_EXTERNAL. */
+json_t *files_get_packed_paths(void);
 /* Returns the borrowed text of the packed manifest with this "files_digest", or NULL. */
 const char *files_find_manifest(const char *digest);

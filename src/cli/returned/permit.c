@@ -12,16 +12,21 @@
 
 #include "base/sha256.h"
 #include "cli/common/last_id.h"
+#include "cli/files/files.h"
 #include "cli/files/local_inputs.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
 #include "files/return_pattern.h"
 
+#define PATH_HASH_SIZE 9 /* 32 bits in hexadecimal, and a NUL; a collision can only cause a refusal */
+
 static const char *const note_files[] = {
 	[PERMIT_TASK] = "notes",
 	[PERMIT_SCHEDULE] = "schedules",
+	[PERMIT_PATHS] = "paths",
 };
 static json_t *notes[PERMIT_KINDS]; /* of each file that has been read */
+static json_t *path_hashes;         /* by id: each note of PERMIT_PATHS that has been parsed, or null */
 
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of the loaded notes */
@@ -125,7 +130,7 @@ static void
 write_permit(enum permit_kind kind, const json_t *key, json_t *permit)
 {
 	/* A task comes from only one directory, so its submission need not read the notes. */
-	json_auto_t *note = kind != PERMIT_TASK ? read_note(kind, key) : json_object();
+	json_auto_t *note = kind == PERMIT_SCHEDULE ? read_note(kind, key) : json_object();
 	char directory[DECLARED_HASH_SIZE];
 
 	if (!hash_directory(directory))
@@ -241,6 +246,46 @@ permit_find_inputs(const char *id, json_t *found)
 				permit_find_inputs(json_string_value(source), found);
 	}
 	free(whole);
+}
+
+static const char *
+hash_path(const char *path, char text[PATH_HASH_SIZE])
+{
+	char hex[SHA256_TEXT_SIZE];
+
+	sha256_hex(path, strlen(path), hex);
+	snprintf(text, PATH_HASH_SIZE, "%.*s", PATH_HASH_SIZE - 1, hex);
+	return text;
+}
+
+void
+permit_save_paths(const char *id)
+{
+	json_auto_t *key = json_string(id);
+	json_auto_t *hashes = json_object();
+	json_t *paths = files_get_packed_paths();
+	char hash[PATH_HASH_SIZE];
+
+	for (void *at = json_object_iter(paths); at; at = json_object_iter_next(paths, at))
+		put_int(hashes, hash_path(json_object_iter_key(at), hash), 1);
+	write_permit(PERMIT_PATHS, key, hashes);
+}
+
+bool
+permit_may_have_packed(const char *id, const char *path)
+{
+	const json_t *hashes = json_object_get(path_hashes, id);
+	char hash[PATH_HASH_SIZE];
+
+	if (!hashes) {
+		json_auto_t *key = json_string(id);
+		json_t *note = read_permit(PERMIT_PATHS, key);
+
+		if (!path_hashes)
+			path_hashes = json_object();
+		hashes = put_value(path_hashes, id, note ? note : json_null());
+	}
+	return !json_is_object(hashes) || json_object_get(hashes, hash_path(path, hash));
 }
 
 struct timespec

@@ -18,10 +18,11 @@
 
 #include "cli/returned/declared.h"
 
-/* Each kind has its own file, so that many submissions do not displace the notes about schedules. */
+/* Each kind has its own file, so that many or large notes do not displace those of another kind. */
 enum permit_kind {
 	PERMIT_TASK,
 	PERMIT_SCHEDULE,
+	PERMIT_PATHS,
 	PERMIT_KINDS
 };
 
@@ -50,6 +51,10 @@ void permit_load_inputs(const char *id);
  * local_inputs_export(), or null unless the command ran in this directory. id may select members.
  */
 void permit_find_inputs(const char *id, json_t *found);
+/* Records the paths that this command has packed for the task, job or retry with this id. */
+void permit_save_paths(const char *id);
+/* Returns false if that record exists, and shows that the command has not packed a path. */
+bool permit_may_have_packed(const char *id, const char *path);
 /* Returns the local time at which that command began, or zeros unless it ran in this directory. id may be NULL. */
 struct timespec permit_get_start(const char *id);
 /* Likewise, but the minimum for all commands whose files the task or job may pass on. id may select members. */

@@ -106,16 +106,19 @@ find_in_stages(const struct sources *sources, const char *queue, struct change *
 }
 
 static enum source_input
-find_in_inputs(const struct sources *sources, const char *path)
+find_in_inputs(const struct sources *sources, const struct manifest_entry *entry)
 {
 	enum source_input found = SOURCE_NOT_SENT;
 	const char *id;
 	const json_t *inputs;
 
 	json_object_foreach (sources->inputs, id, inputs) {
-		if (local_inputs_export_covers(inputs, path))
+		const bool is_covered = local_inputs_export_covers(inputs, entry->path);
+
+		if (is_covered && history_has_base(entry))
 			return SOURCE_SENT;
-		if (json_is_null(inputs))
+		/* A file that was created in the cluster may be a copy of a sent one, as from an archive. */
+		if (json_is_null(inputs) || (is_covered && permit_may_have_packed(id, entry->path)))
 			found = SOURCE_UNCERTAIN;
 	}
 	return found;
@@ -137,7 +140,7 @@ sources_find_sent(struct delivery *delivery, const char *queue, json_t *stage)
 			continue;
 		if (!sources.stages)
 			sources = find_sources(stage);
-		change->source_input = has_base ? find_in_inputs(&sources, path) : SOURCE_NOT_SENT;
+		change->source_input = find_in_inputs(&sources, change->entry);
 		code = find_in_stages(&sources, queue, change, &found);
 	}
 

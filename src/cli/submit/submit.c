@@ -237,6 +237,7 @@ save_permit(const struct definition *definition, const char *id)
 		EACH_ITEM (task, json_object_get(definition->job, "tasks"))
 			add_sources(task);
 		permit_save_try(id, definition->job != NULL);
+		permit_save_paths(id);
 	}
 	reread_save(task_options_queue(), definition->job ? definition->job : definition->merged);
 }

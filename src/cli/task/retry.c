@@ -574,6 +574,7 @@ inherit_permits(const char *old_id, const char *new_id)
 	if (permit_get_start(old_id).tv_sec || permit_get_start(get_first_id(old)).tv_sec) {
 		permit_add_source(old_id);
 		permit_save_try(new_id, permit_has_own_items(old_id));
+		permit_save_paths(new_id);
 	}
 	if (!json_object_get(state.own, old_id))
 		return;

@@ -234,6 +234,24 @@ class WriteBack(unittest.TestCase):
         )
         self.assertEqual(read_files(client.directory), {"in/1": "in/1", "in/2": "in/2"})
 
+    def test_deletion_of_a_created_file(self):
+        """It is refused if a source was sent the path, or may have been. Otherwise the local file just stays."""
+        for option, is_sent, lost in itertools.product(
+            ("--send=.", "--send=in"), (True, False), ("", "paths", "notes")
+        ):
+            with self.subTest(option=option, is_sent=is_sent, lost=lost):
+                client = self.new_client("in/other", *["in/1"] * is_sent)
+                client.submit(option, "--return=list", "--shell", "ls in >list")
+                if lost:
+                    os.remove(self.cluster.environment["ZKQ_LAST"] + "-" + lost)
+                client.zkq("run", "--receive=last", "--return=in/1", "--shell", "mkdir in; printf in/1 >in/1")
+                is_refused = is_sent or lost
+                client.zkq("run", "--receive=last", "--return=in", "mv", "in/1", "in/2", code=125 if is_refused else 0)
+                self.assertEqual(
+                    sorted(read_files(client.directory)),
+                    ["in/1", "in/other"] if is_refused else ["in/1", "in/2", "in/other"],
+                )
+
     def test_deletion_passes_from_members_to_their_receiver(self):
         client = self.new_client("in/1", "in/2", "in/3", "in/4")
         client.submit("--array=1-2", "--send=in/{}", "--return=in", "rm", "in/{}")
