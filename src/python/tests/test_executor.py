@@ -725,6 +725,7 @@ def test_more_futures_than_the_server_has_connections(client):
         (
             "multiprocessing",
             "os.chdir('common') or multiprocessing.set_forkserver_preload(['model'])"
+            " or multiprocessing.forkserver.ensure_running()"
             " or multiprocessing.get_context('forkserver').Pool(1).apply(describe)",
         ),
         ("joblib", "in_loky(in_loky, describe)"),

@@ -241,6 +241,10 @@ class LocalFinder:
             places, self._expected, copies = json.load(file)
         self._places = {name: [os.path.normpath(f"{scratch}/{one}") for one in places[name]] for name in places}
         self._copies = {top: f"{scratch}/{copies[top]}" for top in copies if has_cwd and os.access(top, os.R_OK)}
+        if self._copies:
+            # The fork server has no finder, so it would preload the shared project's modules.
+            forkserver: Any = importlib.import_module("multiprocessing.forkserver")
+            forkserver.set_forkserver_preload = lambda modules_names: None
         sys.path[:0] = filter(os.path.isdir, {scratch}.union(*self._places.values()).difference(sys.path))
         self._scratch = scratch
 
@@ -250,9 +254,6 @@ class LocalFinder:
         return exec, (code if self._copies else "", {"path": sys.path, "scratch": self._scratch})
 
     def find_spec(self, name: str, path: Any, target: object = None) -> importlib.machinery.ModuleSpec | None:
-        if name == "multiprocessing.popen_forkserver" and self._copies:
-            # The fork server has no finder, so it would preload the shared project's modules.
-            importlib.import_module("multiprocessing.forkserver").set_forkserver_preload([])
         if name in self._places:
             return self._move_to_project(self._find_top_level(name))
         copies = [copy for directory in path or () for copy in translate(str(directory), self._copies.items())]
