@@ -56,16 +56,22 @@ runs_on_created(struct library *library, struct known_task *try, const struct kn
 		check_undated_run(library, try, definition);
 }
 
-void
-runs_on_assigned(struct library *library, struct known_task *task)
+/* A schedule that is created again does not know the earlier runs. */
+static bool
+is_run_of_present_schedule(const struct known_task *try)
 {
-	/* A schedule that is created again does not know the earlier runs. */
-	const struct known_task *first = task;
+	const struct known_task *first = try;
 
 	while (first->retry_of)
 		first = first->retry_of;
-	if (task->schedule && task->schedule->exists.value &&
-	    first->accepted_zxid > task->schedule->exists.changed_zxid && !task->is_live)
+	return try->schedule && try->schedule->exists.value &&
+	    first->accepted_zxid > try->schedule->exists.changed_zxid;
+}
+
+void
+runs_on_assigned(struct library *library, struct known_task *task)
+{
+	if (is_run_of_present_schedule(task) && !task->is_live)
 		VIOLATION(library, "R1: the run %s is assigned although it is not live", task->id);
 	task->has_run = true;
 	if (!task->is_live || library->overlap == OVERLAP_ALLOW)
@@ -240,6 +246,9 @@ runs_on_ended(struct library *library, const struct known_task *try)
 
 	if (try->end != STATE_CANCELLED || try->is_live || try->is_manual || !schedule->exists.value ||
 	    try->accepted_zxid < schedule->exists.changed_zxid)
+		return;
+	/* A retry gets no turn if its client has found no schedule, even if one is created before the retry is. */
+	if (!is_run_of_present_schedule(try) && !(try->conditions & 1u << CONDITION_TURN))
 		return;
 	const struct znode *cursor = tree_find(ensemble_tree(library->cluster->ensemble),
 	    arena_printf(&arena, QUEUE_PATH "/cursors/own%d", (int)(schedule - library->schedules)));
