@@ -320,6 +320,18 @@ permit_add_source(const char *id)
 }
 
 void
+permit_link_retry(const char *old_id, const char *new_id)
+{
+	json_auto_t *key = json_string(old_id);
+	json_auto_t *note = read_try(old_id);
+
+	if (!json_is_object(note))
+		return;
+	add_string(ensure_array(note, "sources"), new_id);
+	write_permit(PERMIT_TASK, key, note);
+}
+
+void
 permit_save_task(const char *queue, const char *first_id)
 {
 	json_auto_t *key = json_pack("[s? s?]", queue, first_id);

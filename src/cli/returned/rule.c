@@ -93,8 +93,9 @@ decide_deletion(const struct versions *versions)
 
 	if (local->type == ENTRY_DELETED || (!sent && versions->source_input == SOURCE_NOT_SENT))
 		return DECISION_KEEP;
+	/* The files in a directory have their own decisions. */
 	if (!sent && versions->source_input == SOURCE_UNCERTAIN)
-		return DECISION_UNCERTAIN;
+		return local->type == ENTRY_DIRECTORY ? DECISION_KEEP : DECISION_UNCERTAIN;
 	if (is_as_delivered(versions))
 		return DECISION_DELETE;
 	const bool is_unchanged = sent ? is_as_sent(sent, local) : history_is_based_on(versions->returned, local);

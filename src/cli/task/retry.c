@@ -575,6 +575,7 @@ inherit_permits(const char *old_id, const char *new_id)
 		permit_add_source(old_id);
 		permit_save_try(new_id, permit_has_own_items(old_id));
 		permit_save_paths(new_id);
+		permit_link_retry(old_id, new_id);
 	}
 	if (!json_object_get(state.own, old_id))
 		return;

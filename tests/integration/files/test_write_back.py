@@ -252,6 +252,29 @@ class WriteBack(unittest.TestCase):
                     ["in/1", "in/other"] if is_refused else ["in/1", "in/2", "in/other"],
                 )
 
+    def test_deletion_of_a_created_directory(self):
+        client = self.new_client("tmp/keep")
+        client.submit("--send=.", "--return=list", "touch", "list")
+        client.submit("--receive=last", "--return=tmp", "--shell", "mkdir tmp; touch tmp/new")
+        client.zkq("run", "--receive=last", "--return=.", "--shell", "mv tmp/new .; rmdir tmp")
+        self.assertEqual(sorted(read_files(client.directory)), ["new", "tmp/keep"])
+
+    def test_deletion_of_a_file_that_only_the_retry_of_a_source_was_sent(self):
+        for follows in True, False:
+            with self.subTest(follows=follows):
+                client = self.new_client("old/1", "new/1")
+                definition = "{send: %s, return: ., shell: test -e new/1}"
+                client.write("a.yaml", definition % "old")
+                source = client.submit("--hold", "a.yaml")
+                receiver = client.submit("--receive=" + source, "--return=.", "mv", "new/1", "new/2")
+                client.zkq("release", source)
+                client.zkq("wait", receiver, code=None)
+                client.write("a.yaml", definition % "new")
+                client.zkq("retry", "--reread", "--follow" if follows else "--wait", source)
+                if not follows:
+                    client.zkq("run", "--receive=last", "--return=.", "true")
+                self.assertEqual(sorted(read_files(client.directory)), ["a.yaml", "new/2", "old/1"])
+
     def test_deletion_passes_from_members_to_their_receiver(self):
         client = self.new_client("in/1", "in/2", "in/3", "in/4")
         client.submit("--array=1-2", "--send=in/{}", "--return=in", "rm", "in/{}")
