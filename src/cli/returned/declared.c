@@ -63,6 +63,19 @@ list_layers(const json_t *definition, json_t *layers)
 	return layers;
 }
 
+json_t *
+declared_list_sources(const json_t *definition)
+{
+	json_auto_t *layers = list_layers(definition, json_array());
+	json_t *sources = json_array();
+
+	EACH_ITEM (layer, layers) {
+		json_array_extend(sources, json_object_get(layer, "receive"));
+		json_array_extend(sources, json_object_get(layer, "receive_each"));
+	}
+	return sources;
+}
+
 bool
 declared_has_patterns(const json_t *definition)
 {

@@ -21,6 +21,8 @@ const char *declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE]);
 void declared_add(json_t *declared, const json_t *definition);
 /* Returns whether such a definition has patterns of files to return. */
 bool declared_has_patterns(const json_t *definition);
+/* Returns a new array of the ids and the labels from which any part of a definition, which may be NULL, receives. */
+json_t *declared_list_sources(const json_t *definition);
 /*
  * Adds the expanded task of a member of a job that declared_covers() has accepted. It takes only what that function
  * checks: the patterns, and the variables that they refer to.

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/sha256.h"
+#include "base/words.h"
 #include "cli/common/last_id.h"
 #include "cli/files/files.h"
 #include "cli/files/local_inputs.h"
@@ -317,6 +318,19 @@ permit_add_source(const char *id)
 		sources = json_array();
 	if (!contains_string(sources, id))
 		add_string(sources, id);
+}
+
+/* Unlike the label of a stage, the id of a source begins with the queue. */
+void
+permit_add_sources(const char *queue, const json_t *definition)
+{
+	json_auto_t *ids = declared_list_sources(definition);
+	char *prefix = xasprintf("%s.", queue);
+
+	EACH_ITEM (id, ids)
+		if (json_is_string(id) && has_prefix(json_string_value(id), prefix))
+			permit_add_source(json_string_value(id));
+	free(prefix);
 }
 
 void

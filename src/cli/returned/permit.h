@@ -61,6 +61,8 @@ struct timespec permit_get_start(const char *id);
 struct timespec permit_get_oldest_start(const char *id);
 /* Makes the following permit_save_try() record that the files of this source or earlier try are passed on. */
 void permit_add_source(const char *id);
+/* Does so for the other tasks and jobs of this queue from which a definition, which may be NULL, receives. */
+void permit_add_sources(const char *queue, const json_t *definition);
 /* Makes permit_find_inputs() continue from a try to its retry, which takes its place when its receivers are retried. */
 void permit_link_retry(const char *old_id, const char *new_id);
 

@@ -213,29 +213,13 @@ warn_if_job_failed(const char *id)
 	submit_warn_if_failed(item);
 }
 
-/* task may be NULL. Unlike the label of a stage, the id of a source begins with the queue. */
-static void
-add_sources(const json_t *task)
-{
-	static const char *const fields[] = { "receive", "receive_each", NULL };
-	char *prefix = xasprintf("%s.", task_options_queue());
-
-	for (int i = 0; fields[i]; i++)
-		EACH_ITEM (id, json_object_get(task, fields[i]))
-			if (json_is_string(id) && has_prefix(json_string_value(id), prefix))
-				permit_add_source(json_string_value(id));
-	free(prefix);
-}
-
 static void
 save_permit(const struct definition *definition, const char *id)
 {
 	if (json_object_size(permit_get_declared())) {
 		permit_save_task(task_options_queue(), id);
-		add_sources(definition->merged);
-		add_sources(json_object_get(definition->job, "defaults"));
-		EACH_ITEM (task, json_object_get(definition->job, "tasks"))
-			add_sources(task);
+		permit_add_sources(task_options_queue(), definition->merged);
+		permit_add_sources(task_options_queue(), definition->job);
 		permit_save_try(id, definition->job != NULL);
 		permit_save_paths(id);
 	}

@@ -573,6 +573,8 @@ inherit_permits(const char *old_id, const char *new_id)
 	permit_load_inputs(old_id);
 	if (permit_get_start(old_id).tv_sec || permit_get_start(get_first_id(old)).tv_sec) {
 		permit_add_source(old_id);
+		if (definition)
+			permit_add_sources(origin.queue, definition);
 		permit_save_try(new_id, permit_has_own_items(old_id));
 		permit_save_paths(new_id);
 		permit_link_retry(old_id, new_id);

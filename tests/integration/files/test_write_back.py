@@ -259,21 +259,26 @@ class WriteBack(unittest.TestCase):
         client.zkq("run", "--receive=last", "--return=.", "--shell", "mv tmp/new .; rmdir tmp")
         self.assertEqual(sorted(read_files(client.directory)), ["new", "tmp/keep"])
 
-    def test_deletion_of_a_file_that_only_the_retry_of_a_source_was_sent(self):
-        for follows in True, False:
-            with self.subTest(follows=follows):
-                client = self.new_client("old/1", "new/1")
-                definition = "{send: %s, return: ., shell: test -e new/1}"
-                client.write("a.yaml", definition % "old")
+    def test_deletion_of_a_file_that_only_the_retry_of_a_source_has_got(self):
+        for correction, follows in itertools.product(("send", "receive", "--send"), (True, False)):
+            with self.subTest(correction=correction, follows=follows):
+                client = self.new_client("in/1")
+                value = "in" if correction.endswith("send") else client.submit("--send=in", "--return=in", "true")
+                definition = "return: .\nshell: test -e in/1\n"
+                client.write("a.yaml", definition)
                 source = client.submit("--hold", "a.yaml")
-                receiver = client.submit("--receive=" + source, "--return=.", "mv", "new/1", "new/2")
+                receiver = client.submit("--receive=" + source, "--return=.", "mv", "in/1", "in/2")
                 client.zkq("release", source)
                 client.zkq("wait", receiver, code=None)
-                client.write("a.yaml", definition % "new")
-                client.zkq("retry", "--reread", "--follow" if follows else "--wait", source)
+                if correction.startswith("--"):
+                    options = [correction, value]
+                else:
+                    client.write("a.yaml", "%s%s: %s" % (definition, correction, value))
+                    options = ["--reread"]
+                client.zkq("retry", *options, "--follow" if follows else "--wait", source)
                 if not follows:
                     client.zkq("run", "--receive=last", "--return=.", "true")
-                self.assertEqual(sorted(read_files(client.directory)), ["a.yaml", "new/2", "old/1"])
+                self.assertEqual(sorted(read_files(client.directory)), ["a.yaml", "in/2"])
 
     def test_deletion_passes_from_members_to_their_receiver(self):
         client = self.new_client("in/1", "in/2", "in/3", "in/4")
