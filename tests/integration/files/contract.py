@@ -18,6 +18,7 @@ Outcome = collections.namedtuple("Outcome", "succeeds refusal directory")
 
 TWO_VERSIONS = "2: two tasks have written one path differently"
 CONFLICT = "4: the user has changed a file that the task has written"
+RECREATED = "6: a deleted file was created with the path of one that an earlier command has sent"
 OTHER_VERSION = "7: a received file was made from another version than the sent one"
 REMOVED = "7: a kept result writes or passes on a sent file that the user has removed"
 DIFFERS = "8: get may not replace a file"
@@ -154,6 +155,11 @@ class Run:
             found += [self.find_sent(self.done[name].task, path, version) for name in task.receive]
         return next((contents for contents in found if contents is not None), None)
 
+    def was_sent_earlier(self, task, path):
+        """Returns whether an earlier command has sent a path to a source of the task."""
+        sources = [self.done[name] for name in task.receive if name not in self.sent]
+        return any(path in source.sent or self.was_sent_earlier(source.task, path) for source in sources)
+
     def check_edits(self, path, version, sent, local):  # 4, 7
         first, last = version.writes[0], version.writes[-1]
         submitted = last.submitted if first.task in self.sent else first.submitted
@@ -189,6 +195,8 @@ class Run:
                     writes[path] = version.contents
                 continue
             if version.contents is None and sent is None and version.base is None:  # 5
+                if self.was_sent_earlier(done.task, path):
+                    raise Refused(RECREATED)
                 continue
             if earlier and earlier.contents == version.contents:
                 continue
