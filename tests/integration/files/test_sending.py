@@ -191,7 +191,8 @@ class Expired(unittest.TestCase):
             cluster.ready(1).store()
             first, other = userdir.Client(cluster, "first"), userdir.Client(cluster, "other")
             command = "test {} != 2000 -o -e %s/ok; mkdir out; echo {} >out/{}" % cluster.folder
-            first.zkq("run", "--array=1-2000", "--return=out/{}", "--shell", command, code=1)
+            # This takes half a minute of CPU time, which the test shares with others.
+            first.zkq("run", "--array=1-2000", "--return=out/{}", "--shell", command, code=1, timeout_s=600)
             job = json.loads(first.zkq("show", "--json", "last").stdout)["items"][0]["id"]
             cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1000}')
             cluster.wait(

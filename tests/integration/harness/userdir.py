@@ -55,7 +55,7 @@ class Client:
         with open(self.path(name), encoding="utf-8") as file:
             return file.read()
 
-    def zkq(self, *arguments, code=0, text="", env=None):
+    def zkq(self, *arguments, code=0, text="", env=None, timeout_s=120):
         done = subprocess.run(
             self.cluster.program("zkq") + list(arguments),
             input=text,
@@ -64,7 +64,7 @@ class Client:
             errors="replace",
             cwd=self.directory,
             env={**self.cluster.environment, **(env or {})},
-            timeout=120,
+            timeout=timeout_s,
             check=False,
         )
         assert code in (None, done.returncode), "zkq %s: exit %d: %s" % (
