@@ -69,7 +69,7 @@ const char *zkq_strerror(int error);
 const char *zkq_error_code(int error);
 /* Describes why the last zkq_open() or synchronous function of this thread failed. Valid until the next such call. */
 const char *zkq_last_error(void);
-/* Returns the version of the library: "1.0.0". Static. */
+/* Returns the version of the library, such as "1.1.0". Static. */
 const char *zkq_version(void);
 /* Frees a reply or a struct zkq_info. memory may be NULL. */
 void zkq_free(void *memory);
