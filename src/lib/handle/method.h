@@ -61,6 +61,11 @@ struct method {
 /* Validates call->request. Returns ZKQ_OK or ZKQ_EREQUEST. */
 int params_validate(struct zkq_call *call, const struct param *params);
 /*
+ * Returns the name of the member that params_validate() has rejected as unknown, or NULL if message is about something
+ * else. The message may come from zkq-web of any 1.x version. The name is borrowed from request.
+ */
+const char *params_find_unknown(const char *method, json_t *request, const char *message);
+/*
  * Queues a call as zkq_call_json() does, and takes ownership of request. The handle must not be closing. If method is
  * NULL, the call fails with ZKQ_EREQUEST.
  */

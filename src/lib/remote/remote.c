@@ -226,7 +226,7 @@ take_refusal(struct exchange *exchange, json_t *error)
 		end_exchange(exchange, ZKQ_ENOAUTH);
 	} else if (has_string(error, "code", "NotFound")) {
 		fail_configuration(exchange, "the server does not know this request",
-		    "check the path of the URL, and that zkq-web has the version of this client");
+		    "check the path of the URL; if zkq-web is older than version " PACKAGE_VERSION ", upgrade it");
 	} else if (has_string(error, "code", "Forbidden")) {
 		fail_configuration(exchange, message, NULL);
 	} else {

@@ -269,6 +269,15 @@ def _is_reply(body: bytes) -> bool:
         return False
 
 
+def _advise_upgrade(method: str, error: Json) -> None:
+    """Add a hint if the server does not know a parameter; see UNKNOWN_MEMBER_FORMAT in src/lib/handle/params.c.
+
+    The package passes the caller's parameters on without validating them, so the name may also be misspelled.
+    """
+    if error["code"] == "Usage" and error["message"].startswith(f"{method} has no parameter '"):
+        error["hint"] = "if the name is correct, upgrade zkq-web to the version of this package"
+
+
 def _read_messages(response: http.client.HTTPResponse) -> Iterator[tuple[bytes, Json, bytes]]:
     """Yield the kind, the object and the data of each message of MESSAGES_TYPE. The caller stops at the reply."""
     for line in response:
@@ -363,6 +372,8 @@ class _HttpCall(Call):
                 message = json.loads(line)
                 if "schema" in message and message.get("error", {}).get("code") == "Cancelled":
                     raise http.client.HTTPException(message["error"]["message"])  # the server is stopping
+                if "schema" in message and "error" in message:
+                    _advise_upgrade(self.method, message["error"])
                 self.put(message)
                 if "schema" in message:
                     return

@@ -173,6 +173,30 @@ class Choice(Case):
         )
         self.assertEqual((done.returncode, done.stdout), (0, "6888896\n[1, 3000000]\n"), done.stderr)
 
+    def test_older_server_is_named(self):
+        """The server seems not to know the member "reason", because a proxy renames it in both directions."""
+
+        class Renamer(Forwarder):
+            def pass_on(self, pair, way, data):
+                names = (b'"reason"', b'"future"') if way == UP else (b"'future'", b"'reason'")
+                return super().pass_on(pair, way, data.replace(*names))
+
+        self.serve(workers=0)
+        url = "http://" + self.enterContext(Renamer(("127.0.0.1", self.web.port))).endpoint
+        outcome = self.zkq("queue", "pause", "--reason=repair", "default", ZKQ_URL=url)
+        self.expect(outcome, 64, "zkq-web is too old for the parameter 'reason'; upgrade zkq-web to version 1.")
+        self.expect(self.zkq("queue", "pause", "default", ZKQ_URL=url), 0)
+
+        program = "import sys, zkq; zkq.Client(sys.argv[1]).call('queue.pause', queue='default', reason='repair')"
+        done = subprocess.run(
+            [sys.executable, "-Bc", program, url],
+            env=dict(self.zkq.environment, **python_environment()),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.assertRegex(done.stderr, "Invalid: queue.pause has no parameter 'reason'.*upgrade zkq-web")
+
     def test_files_cannot_choose_the_url(self):
         self.serve(workers=0)
         for name, text in (
