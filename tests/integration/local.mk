@@ -198,6 +198,11 @@ EXTRA_DIST += \
 	%D%/tasks/test_resubmit.py \
 	%D%/tasks/test_retries.py \
 	%D%/tasks/test_services.py \
+	%D%/versions/__init__.py \
+	%D%/versions/mixed.py \
+	%D%/versions/test_options.py \
+	%D%/versions/test_upgrade.py \
+	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \
 	%D%/worker/test_blocked_io.py \
 	%D%/worker/test_cgroup_limits.py \

@@ -393,11 +393,13 @@ class Cluster:
 
     # ---- daemons ----
 
-    def program(self, name):
-        path = os.path.join(OPTIONS.build, name)
+    def program(self, name, build=None):
+        """Returns the words that run a program of a build directory, by default the one under test."""
+        build = build or OPTIONS.build
+        path = os.path.join(build, name)
         if not os.access(path, os.X_OK):
-            raise AssertionError("%s is not built in %s" % (name, OPTIONS.build))
-        direct = os.path.join(OPTIONS.build, ".libs", name)
+            raise AssertionError("%s is not built in %s" % (name, build))
+        direct = os.path.join(build, ".libs", name)
         if os.access(direct, os.X_OK):
             # What libtool's script would do, seven times as fast.
             return ["env", "LD_LIBRARY_PATH=" + os.path.dirname(direct)] + OPTIONS.wrap.split() + [direct]

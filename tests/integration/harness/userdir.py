@@ -55,15 +55,21 @@ class Client:
         with open(self.path(name), encoding="utf-8") as file:
             return file.read()
 
+    def command(self):
+        return self.cluster.program("zkq")
+
+    def environment(self):
+        return self.cluster.environment
+
     def zkq(self, *arguments, code=0, text="", env=None, timeout_s=120):
         done = subprocess.run(
-            self.cluster.program("zkq") + list(arguments),
+            self.command() + list(arguments),
             input=text,
             capture_output=True,
             text=True,
             errors="replace",
             cwd=self.directory,
-            env={**self.cluster.environment, **(env or {})},
+            env={**self.environment(), **(env or {})},
             timeout=timeout_s,
             check=False,
         )

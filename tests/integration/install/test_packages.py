@@ -217,10 +217,9 @@ class Packages(unittest.TestCase):
     def test_upgrade_and_downgrade_under_load(self):
         """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one
         worker and one client keep the old version. Each task runs once, a long task continues, and the transaction log
-        is valid. tests/run builds these packages from the last release, or from the previous commit if there is
-        none."""
+        is valid. tests/run builds these packages from release 1.0.0."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
-            self.skipTest("there are no packages of an earlier commit")
+            self.skipTest("there are no packages of release 1.0.0")
         with nspawn.Machine() as machine:
             self.start(machine, "/opt/build/older")
             machine.run("for one in /opt/build/older/*.deb; do dpkg -x $one /opt/older; done")

@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A cluster of 1.0.0 is upgraded one daemon at a time, and then downgraded, while clients of both versions use it."""
+import concurrent.futures
+import itertools
+import os
+import threading
+import unittest
+
+from harness import stories
+from versions import mixed
+from versions.mixed import NEW, OLD
+
+# Larger than what fits into a task's znode, so that every job needs the store.
+INPUT_BYTES = 100000
+MEMBERS = 4
+QUEUES = ("default", "other")
+# A client must outlast the restart of zkq-web or of the store on a busy machine.
+PATIENCE = "--timeout=%ds" % mixed.DEADLINE_S
+
+
+class User:
+    """Runs one job after another, and compares the files that it returns. Each member adds a line to the ledger."""
+
+    def __init__(self, client, queue, ledger):
+        self.client, self.queue, self.ledger = client, queue, ledger
+        self.finished = []  # the lines that the ledger must have
+        self.jobs = 0
+
+    def run_job(self):
+        label = "%s-%d" % (os.path.basename(self.client.directory), self.jobs)
+        text = os.urandom(INPUT_BYTES // 2).hex()
+        self.client.write("input", text)
+        script = "echo %s $ZKQ_INDEX >> %s; cp input out$ZKQ_INDEX" % (label, self.ledger.path)
+        options = ["-Q", self.queue, "--array=1-%d" % MEMBERS, "--send=input", "--return=out{}", "--shell", script]
+        self.client.zkq("run", PATIENCE, *options, timeout_s=2 * mixed.DEADLINE_S)
+        for index in range(1, MEMBERS + 1):
+            assert self.client.read("out%d" % index) == text, label
+            self.finished.append([label, str(index)])
+        self.jobs += 1
+
+    def work_until(self, over):
+        while not over.is_set():
+            self.run_job()
+
+
+class Upgrade(unittest.TestCase):
+    def test_rolling_upgrade_and_downgrade(self):
+        """Every job succeeds with the right files, each member runs once, and the transaction log is valid."""
+        with mixed.Cluster(OLD, own_server=True) as cluster:
+            starters = {
+                "d1": lambda: cluster.dispatcher("d1"),
+                "w1": lambda: cluster.worker("w1", queues=",".join(QUEUES)),
+                "s1": lambda: cluster.store("s1", wait=False),
+                "d2": lambda: cluster.dispatcher("d2"),
+                "web": cluster.start_web,
+                "w2": lambda: cluster.worker("w2", queues=",".join(QUEUES)),
+            }
+            daemons = {name: start() for name, start in starters.items()}
+            cluster.ready(2)
+            cluster.wait(lambda: daemons["s1"].address, mixed.DEADLINE_S, "the store is ready")
+            self.assertEqual(cluster.zkq("queue", "create", QUEUES[1]).returncode, 0)
+
+            ledger = stories.Ledger(cluster.folder)
+            users = [
+                User(mixed.Client(cluster, "user%d" % number, version, by_url), QUEUES[number % 2], ledger)
+                for number, (version, by_url) in enumerate(itertools.product((OLD, NEW), (False, True)))
+            ]
+            over = threading.Event()
+            with concurrent.futures.ThreadPoolExecutor(len(users)) as pool:
+                futures = [pool.submit(user.work_until, over) for user in users]
+                try:
+                    for version, name in itertools.product((NEW, OLD), starters):
+                        self.await_progress(cluster, users, futures)
+                        self.assertEqual(daemons[name].terminate(), 0)
+                        cluster.version = version
+                        daemons[name] = starters[name]()
+                    self.await_progress(cluster, users, futures)
+                finally:
+                    over.set()
+            for future in futures:
+                future.result()
+
+            self.assertCountEqual(ledger.lines(), [line for user in users for line in user.finished])
+            self.assertEqual(cluster.unexpected_refusals(), set())
+            cluster.judge()
+
+    @staticmethod
+    def await_progress(cluster, users, futures):
+        """Waits until each user has run a whole job on the present daemons. Raises the error of a user."""
+        goals = [user.jobs + 2 for user in users]
+
+        def has_progressed():
+            for future in filter(concurrent.futures.Future.done, futures):
+                future.result()
+            return all(user.jobs >= goal for user, goal in zip(users, goals))
+
+        cluster.wait(has_progressed, 3 * mixed.DEADLINE_S, "each user has run another job")

@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Ordinary work gives the right results when the client and the servers have different versions."""
+import datetime
+import json
+import os
+import subprocess
+import unittest
+
+from harness import SOURCE, stories
+from versions import mixed
+from versions.mixed import NEW, OLD
+
+# Larger than what fits into a task's znode, so that the file goes through the store.
+LARGE_FILE_BYTES = 300000
+
+PIPELINE = """
+name: sums
+stages:
+  split:
+    send: numbers
+    shell: head -n 2 numbers > a; tail -n 2 numbers > b
+    return: [a, b]
+  add:
+    receive: split
+    items: [a, b]
+    command: ./add.sh {}
+    return: '{}.sum'
+  report:
+    receive: add
+    shell: cat a.sum b.sum > report
+    return: report
+"""
+ADD_SCRIPT = """#!/bin/sh -e
+test "$1" != %s
+awk '{ sum += $1 } END { print sum }' "$1" > "$1.sum"
+"""
+
+SCHEDULES = """
+queue: default
+tz: UTC
+schedules:
+  %(name)s-load: {at: '0 1 1 1 *', shell: 'echo load $ZKQ_DATE >> %(ledger)s'}
+  %(name)s-report: {at: '0 2 1 1 *', follows: %(name)s-load, shell: 'echo report $ZKQ_DATE >> %(ledger)s'}
+"""
+
+PYTHON_PROGRAM = """
+import os, zkq
+
+with zkq.Client(os.environ.get("ZKQ_URL")) as client:
+    data = os.urandom(300000)
+    task = client.run("cp in out; echo copied", shell=True, files={"in": data}, returns=["out"], check=True)
+    assert (task.output(), task.files()) == (b"copied\\n", {"out": data})
+    task.download("downloaded")
+    assert open("downloaded/out", "rb").read() == data
+
+    job = client.map(["test", "{}", "=", "a"], ["a", "b"]).wait()
+    assert job.state == "failed" and job.retry().wait().state == "failed"
+    held = client.submit(["true"], hold=True, name="held")
+    assert held.id in [task.id for task in client.tasks(name="held")]
+    held.cancel()
+    assert held.wait().state == "cancelled"
+
+    schedule = client.set_schedule("python", "@yearly", ["true"], zone="UTC")
+    assert schedule.run().wait().state == "done"
+    schedule.pause()
+    schedule.resume()
+    schedule.remove()
+
+    with zkq.Executor(client=client) as executor:
+        assert list(executor.map(lambda number: number * number, range(20))) == [n * n for n in range(20)]
+"""
+
+C_PROGRAM = r"""
+#include <stdio.h>
+#include <zkq.h>
+
+int
+main(void)
+{
+	const char *argv[] = { "sh", "-c", "exit 3", NULL };
+	struct zkq_task task = { .argv = argv };
+	struct zkq_info *info = NULL;
+	struct zkq *zkq;
+	char id[ZKQ_ID_SIZE];
+
+	if (zkq_open(NULL, &zkq) || zkq_submit(zkq, &task, id) || zkq_wait(zkq, id, 0, &info)) {
+		fprintf(stderr, "%s\n", zkq_last_error());
+		return 1;
+	}
+	printf("%s %d\n", info->state, info->exit_code);
+	zkq_close(zkq);
+	return 0;
+}
+"""
+
+
+def python_variables(package_version, library_version):
+    return {
+        "PYTHONPATH": mixed.build_of(package_version) + "/python",
+        "ZKQ_LIBRARY": mixed.build_of(library_version) + "/.libs/libzkq.so",
+    }
+
+
+def compile_program(client, header_version):
+    """Builds C_PROGRAM with the header and the library of a version."""
+    build = mixed.build_of(header_version)
+    source = SOURCE if header_version == NEW else os.path.dirname(build)
+    client.write("program.c", C_PROGRAM)
+    client.run("cc", "-I", source + "/include", "program.c", "-L", build + "/.libs", "-lzkq", "-o", "program")
+
+
+class Work(unittest.TestCase):
+    def check_files(self, client):
+        data = os.urandom(LARGE_FILE_BYTES)
+        client.write("data/old", data)
+        done = client.zkq("run", "--send=data", "--return=data", "--shell", "mv data/old data/new; echo moved")
+        self.assertEqual((done.stdout, os.listdir(client.path("data"))), ("moved\n", ["new"]))
+        client.zkq("get", "--directory=copy", "last")
+        for path in "data/new", "copy/data/new":
+            with open(client.path(path), "rb") as file:
+                self.assertEqual(file.read(), data)
+        self.assertEqual(client.zkq("logs", "last").stdout, "moved\n")
+
+    def check_corrected_pipeline(self, client, retry_version):
+        client.write("numbers", "1\n2\n3\n4\n")
+        client.write("sums.yaml", PIPELINE)
+        client.write("add.sh", ADD_SCRIPT % "b")
+        os.chmod(client.path("add.sh"), 0o755)
+        client.zkq("run", "sums.yaml", code=1)
+        client.write("add.sh", ADD_SCRIPT % "none")
+        client.build = mixed.build_of(retry_version)
+        client.zkq("retry", "--reread", "--keep-results", "--follow", "last")
+        self.assertEqual(client.read("report"), "3\n7\n")
+
+    def check_schedules(self, client):
+        name = os.path.basename(client.directory)
+        ledger = stories.Ledger(client.directory)
+        client.write("schedules.yaml", SCHEDULES % {"name": name, "ledger": ledger.path})
+        client.zkq("cron", "apply", "--dry-run", "--prune", "schedules.yaml", code=1)  # it has differences
+        client.zkq("cron", "apply", "--prune", "schedules.yaml")
+        # The last New Year's Day that is over: a follower cannot use runs that are much more than a year old.
+        date = "%d-01-01" % (datetime.date.today() - datetime.timedelta(days=2)).year
+        for schedule in "-load", "-report":
+            client.zkq("cron", "run", name + schedule, "--date=" + date, "--wait")
+        self.assertEqual([line for line in ledger.lines() if date in line], [["load", date], ["report", date]])
+        for schedule in "-load", "-report":
+            client.zkq("cron", "remove", name + schedule)
+
+    def check_watch(self, client):
+        task = client.submit("--hold", "true")
+        command = client.command() + ["status", "--watch", "--json", task]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, env=client.environment()) as process:
+            try:
+                self.assertEqual(json.loads(process.stdout.readline())["items"][0]["state"], "held")
+            finally:
+                process.terminate()
+        client.zkq("explain", task)
+        client.zkq("release", task)
+        client.zkq("wait", task)
+
+    def check_programs(self, client, header_version, library_version):
+        """The Python package and a C program of header_version use the library of library_version."""
+        client.write("program.py", PYTHON_PROGRAM)
+        client.run("/usr/bin/python3", "program.py", **python_variables(header_version, library_version))
+        compile_program(client, header_version)
+        libraries = mixed.build_of(library_version) + "/.libs"
+        self.assertEqual(client.run("./program", LD_LIBRARY_PATH=libraries), "failed 3\n")
+
+    def check_work(self, client_version, server_version):
+        with mixed.Cluster(server_version) as cluster:
+            cluster.start_all()
+            for name, by_url in ("direct", False), ("remote", True):
+                client = mixed.Client(cluster, name, client_version, by_url)
+                self.check_files(client)
+                self.check_corrected_pipeline(client, retry_version=client_version)
+                self.check_schedules(client)
+                self.check_watch(client)
+                self.check_programs(client, client_version, client_version)
+            self.assertEqual(cluster.unexpected_refusals(), set())
+            cluster.judge()
+
+    def test_new_client_with_old_servers(self):
+        self.check_work(NEW, OLD)
+
+    def test_old_client_with_new_servers(self):
+        self.check_work(OLD, NEW)
+
+    def test_old_programs_with_new_library(self):
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            self.check_programs(mixed.Client(cluster, "user", OLD, by_url=False), OLD, NEW)
+
+    def test_client_is_upgraded_between_tries(self):
+        """The new client continues a pipeline with the notes that the old one has left, and the reverse."""
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            for name, first, second in ("up", OLD, NEW), ("down", NEW, OLD):
+                client = mixed.Client(cluster, name, first, by_url=False)
+                self.check_corrected_pipeline(client, retry_version=second)
