@@ -69,6 +69,7 @@ EXTRA_DIST += \
 	%D%/files/test_contract.py \
 	%D%/files/test_local_retry.py \
 	%D%/files/test_local_run.py \
+	%D%/files/test_nfs.py \
 	%D%/files/test_read_ahead.py \
 	%D%/files/test_retried_source.py \
 	%D%/files/test_send_and_return.py \
@@ -94,6 +95,7 @@ EXTRA_DIST += \
 	%D%/harness/leakcheck.py \
 	%D%/harness/libclient.py \
 	%D%/harness/manpages.py \
+	%D%/harness/nfs_client.c \
 	%D%/harness/nspawn.py \
 	%D%/harness/oldkernel.py \
 	%D%/harness/pinned.py \

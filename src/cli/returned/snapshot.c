@@ -184,18 +184,21 @@ snapshot_update(const char *path, const struct stat *file)
 }
 
 static bool
-record_file(void *context, int parent, const char *name, const char *path, const struct stat *file)
+record_file(void *context, int parent, const char *name, const char *path, const struct stat *cached)
 {
 	struct manifest_entry entry;
+	struct stat file;
 
 	if (confine_is_trash(name))
 		return false;
 	if (find_record(path))
 		return true;
+	if (stat_uncached(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+		return false;
 	/* Zeros match no file, so that such a change counts as an edit. */
 	const struct stat zeros = { 0 };
-	snapshot_update(path, has_changed_since_start(file) ? &zeros : file);
-	if (is_racy(file) && manifest_read_local(parent, name, &entry)) {
+	snapshot_update(path, has_changed_since_start(&file) ? &zeros : &file);
+	if (is_racy(&file) && manifest_read_local(parent, name, &entry)) {
 		strcpy(find_record(path)->checksum, entry.checksum);
 		manifest_free_entry(&entry);
 	}

@@ -192,6 +192,30 @@ def test_exclude(cluster, project, pattern, excluded):
             attempt()
 
 
+def test_attributes_that_nfs_has_cached(cluster, project, tmp_path, monkeypatch):
+    (tmp_path / "edited").write_text("new")
+    cached, real_stat, real_open = {"edited": os.stat(tmp_path / "edited")}, os.stat, os.open
+    (tmp_path / "edited").write_text("newer")
+
+    def open_and_refresh(path, *arguments, **options):
+        cached.pop(path, None)
+        return real_open(path, *arguments, **options)
+
+    monkeypatch.setattr(os, "stat", lambda path, **options: cached.get(path) or real_stat(path, **options))
+    monkeypatch.setattr(os, "open", open_and_refresh)
+    assert zkq.Client().run(["cat", "edited"], send="edited").output() == b"newer"
+
+
+@pytest.mark.parametrize("reader, mode", [(b"GROUP@", 0o640), (b"anna@example.org", 0o600)])
+def test_replaced_file_with_an_nfs4_acl(tmp_path, monkeypatch, reader, mode):
+    path = tmp_path / "file"
+    path.touch()
+    path.chmod(0o640)
+    monkeypatch.setattr(os, "listxattr", lambda _: ["system.nfs4_acl"])
+    monkeypatch.setattr(os, "getxattr", lambda *_: b"\0\0\0\3 OWNER@ %s EVERYONE@" % reader)
+    assert zkq._archive._limit_mode(path.stat(), path) & 0o777 == mode
+
+
 def test_trash_is_never_sent(cluster, project, tmp_path):
     (tmp_path / "app/.zkq-trash").mkdir()
     (tmp_path / "app/.zkq-trash/secret~").touch()

@@ -67,6 +67,15 @@ def _modify(value: str, modifier: str) -> str:
     return os.path.splitext(value)[0] if "." in modifier else value
 
 
+def _stat_uncached(path: str, follow_symlinks: bool = True) -> os.stat_result:
+    """Like os.stat(). NFS misses an edit from another machine until the file is opened, so this opens a regular one."""
+    status = os.stat(path, follow_symlinks=follow_symlinks)
+    if not stat.S_ISREG(status.st_mode):
+        return status
+    os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+    return os.stat(path, follow_symlinks=follow_symlinks)
+
+
 def _is_within(path: str, directory: str) -> bool:
     return PurePosixPath(os.path.realpath(path)).is_relative_to(os.path.realpath(directory))
 
@@ -133,7 +142,7 @@ class Files:
         if isinstance(source, bytes):
             self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL, NO_TIME}))
         else:
-            self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL}, os.stat(source)))
+            self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL}, _stat_uncached(source)))
 
     def list_names(self) -> list[str]:
         """Return the names on the worker."""
@@ -150,7 +159,7 @@ class Files:
         old.flags &= entry.flags
 
     def _walk(self, name: str, path: str, top: str, flags: set[str]) -> None:
-        status = os.stat(path, follow_symlinks=path == top)
+        status = _stat_uncached(path, follow_symlinks=path == top)
         if stat.S_ISLNK(status.st_mode) and name in self._followed:
             # Another given path leads through the link. It gets the other files only if they are being sent anyway.
             if not os.path.exists(path) or not _is_within(path, top):
