@@ -14,7 +14,8 @@
 
 #define CONFINE_OUTSIDE "outside the current directory and those that the command line names"
 #define CONFINE_HINT "if you trust the file, add --trust-file"
-#define TRASH_NAME ".zkq-trash" /* see cli/returned/trash.h; no manifest has a path in it */
+#define TRASH_NAME ".zkq-trash"       /* see cli/returned/trash.h; no manifest has a path in it */
+#define PARTIAL_PREFIX ".zkq-partial" /* begins the name of a file that a download has not completed */
 
 /* Appends the file that path leads to, unless it is missing or is "/", below which the whole machine would be. */
 void confine_add_root(json_t *roots, const char *path);

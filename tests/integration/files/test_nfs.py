@@ -7,7 +7,7 @@ import unittest
 
 import harness
 from harness.stories import Cluster
-from harness.userdir import Client
+from harness.userdir import Client, read_trash
 
 ACL = "system.posix_acl_access"
 # The owner may write, and one other user may read. The group may not, although the mode is 640.
@@ -48,3 +48,7 @@ class Nfs(unittest.TestCase):
         self.assertEqual(self.run_task("--send=.", "-eFILE=data", "--shell", "cat $FILE", **cached).stdout, "first\n")
         self.run_task("--return=data", "-eFILE=data", "--shell", "echo new >$FILE", **cached)
         self.assertEqual(self.client.read("data"), "new\n")
+
+    def test_trash_on_a_mount_that_maps_the_owner(self):
+        self.run_task("--send=.", "--return=.", "rm", "data", ZKQ_TEST_USER=str(os.geteuid() + 1))
+        self.assertEqual(read_trash(self.client.directory), [("data", b"first\n")])

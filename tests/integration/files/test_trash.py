@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The trash of zkq-files(7). test_contract.py checks which files go there."""
+import concurrent.futures
 import itertools
 import os
 import pathlib
@@ -72,22 +73,32 @@ class Trash(unittest.TestCase):
         self.assertEqual(client.read(TRASH + "/.gitignore"), "*\n")
 
     def test_never_sent_or_returned(self):
-        client = self.new_client(TRASH + "/id/a~", "d/" + TRASH + "/id/b~", TRASH + "-1000/id/c~", ".rc")
+        client = self.new_client(
+            TRASH + "/id/a.deleted", "d/" + TRASH + "/id/b.deleted", TRASH + "-1000/id/c.deleted", ".rc"
+        )
         done = client.zkq(
             "run",
             "-q",
             "--return=.*",
             *IN_PLACE[1:],
-            "find . -type f; mkdir -p {0}/id; touch {0}/id/a~ .rc".format(TRASH),
+            "find . -type f; mkdir -p {0}/id; touch {0}/id/a.deleted .rc".format(TRASH),
         )
         self.assertEqual((done.stdout, done.stderr), ("./.rc\n", ""))
         os.symlink(TRASH + "/id", client.path("link"))
-        for path in TRASH, TRASH + "/id/a~", "link", "link/a~", self.new_client(TRASH + "/a~").path(TRASH + "/a~"):
+        for path in (
+            TRASH,
+            TRASH + "/id/a.deleted",
+            "link",
+            "link/a.deleted",
+            self.new_client(TRASH + "/a.deleted").path(TRASH + "/a.deleted"),
+        ):
             self.assertIn("the trash is never sent", client.zkq("run", "--send=" + path, "true", code=125).stderr)
-        self.assertIn("never sent", client.zkq("run", "--each=-", "--send={}", "cat", text="link/a~", code=125).stderr)
+        self.assertIn(
+            "never sent", client.zkq("run", "--each=-", "--send={}", "cat", text="link/a.deleted", code=125).stderr
+        )
         self.assertIn("never returned", client.zkq("run", "--return=" + TRASH, "true", code=125).stderr)
-        client.zkq("run", "--return=link", "--shell", "mkdir link; echo new >link/a~", code=125)
-        self.assertEqual(read_trash(client.directory), [("a", b".zkq-trash/id/a~")])
+        client.zkq("run", "--return=link", "--shell", "mkdir link; echo new >link/a.deleted", code=125)
+        self.assertEqual(read_trash(client.directory), [("a", b".zkq-trash/id/a.deleted")])
 
     def test_unusable_trash_refuses_all_changes(self):
         for obstacle in "ln -s d", "ln -s missing", "touch":
@@ -100,15 +111,17 @@ class Trash(unittest.TestCase):
 
     @stories.sanitized
     def test_nothing_is_overwritten(self):
-        """The suffix makes these names collide, and the task stands in for an earlier command with its id."""
-        names = ["a", "a~/b", "x" * 254, "x" * 254 + "y"]
+        """The suffix makes two of these names collide, and the task stands in for an earlier command with its id."""
+        names = ["a", "a.deleted/b", "x" * 247, "x" * 248, "x" * 254 + "y"]
         client = self.new_client(*names)
         client.zkq(
             *IN_PLACE,
-            "rm -r *; cd %s; mkdir -p $PWD/%s/$ZKQ_ID; cd %s/*; printf old >a~" % (client.directory, TRASH, TRASH),
+            "rm -r *; cd %s; mkdir -p $PWD/%s/$ZKQ_ID; cd %s/*; printf old >a.deleted"
+            % (client.directory, TRASH, TRASH),
         )
         self.assertEqual(os.listdir(client.directory), [TRASH])
-        self.assertEqual(sorted(data.decode() for _, data in read_trash(client.directory)), sorted([*names, "old"]))
+        saved = [(name + "/file" if len(name) > 247 else name, name.encode()) for name in names]
+        self.assertEqual(read_trash(client.directory), sorted([*saved, ("a", b"old")]))
 
     def test_unsent_file_behind_a_named_link_is_emptied(self):
         client, elsewhere = self.new_client(), self.new_client("errors")
@@ -132,7 +145,7 @@ class Trash(unittest.TestCase):
         before = os.stat(client.path("a"))
         client.zkq(*IN_PLACE, "rm a link")
         self.assertEqual(read_trash(client.directory), [("a", b"a"), ("link", b"a")])
-        after = next(pathlib.Path(client.path(TRASH)).glob("*/a~")).stat()
+        after = next(pathlib.Path(client.path(TRASH)).glob("*/a.deleted")).stat()
         self.assertEqual((after.st_mode, after.st_mtime_ns), (before.st_mode, before.st_mtime_ns))
 
     def test_directory_of_a_team(self):
@@ -151,8 +164,53 @@ class Trash(unittest.TestCase):
         done = self.run_through(as_nobody, client, *IN_PLACE, "rm b")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(
-            [path.name for path in pathlib.Path(client.directory).glob("%s-%d/*/*" % (TRASH, NOBODY))], ["b~"]
+            [path.name for path in pathlib.Path(client.directory).glob("%s-%d/*/*" % (TRASH, NOBODY))], ["b.deleted"]
         )
+
+    def test_trash_of_another_user_is_not_used(self):
+        """Its owner could exchange the directories in it, and then read and remove the files."""
+        conditions.require_other_users(NOBODY)
+        own = "%s-%d" % (TRASH, os.geteuid())
+        for command in "mkdir -m 777", "mkdir -m 1777", "ln -s d", "touch":
+            client = self.new_client("a", "d/b")
+            subprocess.run([*command.split(), TRASH], cwd=client.directory, check=True)
+            os.lchown(client.path(TRASH), NOBODY, NOBODY)
+            self.assertIn("to %s/default." % own, client.zkq(*IN_PLACE, "rm a").stderr)
+            saved = pathlib.Path(client.directory).rglob("*.deleted")
+            self.assertEqual([path.parent.parent.name for path in saved], [own])
+
+        os.chown(client.path(own), NOBODY, NOBODY)
+        self.assertIn("the trash must be your own", client.zkq(*IN_PLACE, "rm d/b", code=125).stderr)
+        self.assertEqual(client.read("d/b"), "d/b")
+
+    def test_own_trash_that_others_could_write(self):
+        client = self.new_client("a")
+        client.write("empty", "")
+        os.mkdir(client.path(TRASH))
+        os.chmod(client.path(TRASH), 0o777)
+        os.link(client.path("empty"), client.path(TRASH + "/.gitignore"))
+        client.zkq(*IN_PLACE, "rm a")
+        self.assertEqual((stat.S_IMODE(os.stat(client.path(TRASH)).st_mode), client.read("empty")), (0o755, ""))
+
+    def test_trash_is_exchanged_between_two_members(self):
+        conditions.require_other_users(NOBODY)
+        client = self.new_client("1", "2")
+        gate = client.directory + ".gate"
+        script = "touch {}; [ {} = 1 ] || until [ -e %s ]; do sleep 0.02; done" % gate
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            done = pool.submit(client.zkq, "run", "--array=1-2", "-j1", "--return={}", "--shell", script)
+            try:
+                self.cluster.wait(lambda: done.done() or not client.read("1"), 60, "the first member is applied")
+                (directory,) = pathlib.Path(client.path(TRASH)).glob("default.*")
+                os.rename(client.path(TRASH), client.path("moved"))
+                directory.mkdir(parents=True)
+                for path in directory, directory.parent:
+                    os.chown(path, NOBODY, NOBODY)
+            finally:
+                pathlib.Path(gate).touch()
+            done.result()
+        saved = sorted((path.name, path.parent.parent.name) for path in pathlib.Path(client.directory).glob("*/*/*"))
+        self.assertEqual(saved, [("1.deleted", "moved"), ("2.deleted", "%s-%d" % (TRASH, os.geteuid()))])
 
     def kill_client(self, call, number, has_links):
         """Kills a client before it makes a system call for the number-th time. Returns False if it has finished

@@ -29,10 +29,10 @@ def read_trash(top):
     directory."""
     found = []
     for directory in pathlib.Path(top, TRASH).glob("*"):
-        for path in directory.rglob("*~") if directory.is_dir() else []:
+        for path in directory.rglob("*.deleted") if directory.is_dir() else []:
             if path.is_symlink() or path.is_file():
                 data = os.fsencode(os.readlink(path)) if path.is_symlink() else path.read_bytes()
-                found.append((str(path.relative_to(directory))[:-1], data))
+                found.append((str(path.relative_to(directory)).removesuffix(".deleted"), data))
     return sorted(found)
 
 
