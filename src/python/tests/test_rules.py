@@ -216,6 +216,14 @@ def test_replaced_file_with_an_nfs4_acl(tmp_path, monkeypatch, reader, mode):
     assert zkq._archive._limit_mode(path.stat(), path) & 0o777 == mode
 
 
+def test_incomplete_download_is_never_sent(cluster, project, tmp_path):
+    (tmp_path / "app/.zkq-partial-1-2").touch()
+    client = zkq.Client()
+    assert parse_files(client.run(LIST_FILES, send=".").output()) == FILES
+    with pytest.raises(zkq.Invalid, match="an incomplete download is never sent"):
+        client.submit(LIST_FILES, send="app/.zkq-partial-1-2")
+
+
 def test_trash_is_never_sent(cluster, project, tmp_path):
     (tmp_path / "app/.zkq-trash").mkdir()
     (tmp_path / "app/.zkq-trash/secret~").touch()

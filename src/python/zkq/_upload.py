@@ -129,6 +129,8 @@ class Files:
                 raise Invalid(
                     f"send: {path}: the trash is never sent; leave it out, or move the file out of .zkq-trash"
                 )
+            if os.path.basename(name).startswith(_archive.PARTIAL_PREFIX):
+                raise Invalid(f"send: {path}: an incomplete download is never sent; remove it, or leave it out")
             is_external = not os.path.exists(os.path.join(directory, name)) or not os.path.samefile(
                 path, os.path.join(directory, name)
             )
@@ -175,7 +177,8 @@ class Files:
             self._add(Entry(name, kind, path, flags | ({PROGRAM} if name == self._script else set()), status, link))
         for child in os.listdir(path) if kind == DIRECTORY else []:
             child_name = os.path.normpath(f"{name}/{child}")
-            if not _archive.TRASH_NAME.fullmatch(child) and not is_excluded(self._exclude, child_name):
+            is_reserved = _archive.TRASH_NAME.fullmatch(child) or child.startswith(_archive.PARTIAL_PREFIX)
+            if not is_reserved and not is_excluded(self._exclude, child_name):
                 self._walk(child_name, os.path.join(path, child), top, flags)
 
     def peek(self, name: str, size: int) -> bytes:

@@ -100,6 +100,12 @@ class Trash(unittest.TestCase):
         client.zkq("run", "--return=link", "--shell", "mkdir link; echo new >link/a.deleted", code=125)
         self.assertEqual(read_trash(client.directory), [("a", b".zkq-trash/id/a.deleted")])
 
+    def test_incomplete_download_is_never_sent(self):
+        client = self.new_client("d/a", "d/.zkq-partial-1-2", ".zkq-partial")
+        self.assertEqual(client.zkq(*IN_PLACE, "find . -type f").stdout, "./d/a\n")
+        self.assertEqual(client.read("d/.zkq-partial-1-2"), "d/.zkq-partial-1-2")
+        self.assertIn("never sent", client.zkq("run", "--send=d/.zkq-partial-1-2", "true", code=125).stderr)
+
     def test_unusable_trash_refuses_all_changes(self):
         for obstacle in "ln -s d", "ln -s missing", "touch":
             client = self.new_client("a", "d/b")
