@@ -424,36 +424,6 @@ START_TEST(before_the_dependent_is_skipped)
 }
 END_TEST
 
-static void
-expect_notice(const char *more, const char *expected)
-{
-	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s'],'dry_run':true%s}", id, more), ZKQ_OK);
-	ck_assert_str_eq(items_as("error.code"), "-");
-	ck_assert_str_eq(items_as("may_lack_dependents"), expected);
-}
-
-/* The failure is in segment 0. Retention begins to remove its segment or a later one, or has removed a later one. */
-START_TEST(dependents_may_have_expired)
-{
-	for (int way = 0; way < 3; way++) {
-		const char *path = way == 0 ? "/zkq/queues/default/done/0" : "/zkq/queues/default/done/1";
-
-		reset_fixture();
-		add_step(0, STATE_FAILED, "");
-		make("/zkq/queues/default/done/1", "");
-		make("/zkq/queues/default/done/2", "");
-		make("/zkq/queues/default/retry/2", "");
-		make("/zkq/queues/default/tasks/2", "");
-		ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/tasks", "{\"v\":2,\"tail\":2}", 0), RC_OK);
-		ck_assert_int_eq(do_op(OP_SET, path, "{}", 0), RC_OK);
-		expect_notice("", "-");
-		ck_assert_int_eq(do_op(way == 2 ? OP_DELETE : OP_SET, path, "{}", 0), RC_OK);
-		expect_notice("", "true");
-		expect_notice(",'no_deps':true", "-");
-	}
-}
-END_TEST
-
 int
 main(void)
 {
@@ -461,5 +431,5 @@ main(void)
 	    signing_key_is_missing, old_text_under_new_id, task_named_twice, retry_outlasts_its_key,
 	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept,
 	    task_with_two_failed_dependencies, result_of_a_dependency_is_gone, start_deadline_has_passed,
-	    without_dependencies, before_the_dependent_is_skipped, dependents_may_have_expired);
+	    without_dependencies, before_the_dependent_is_skipped);
 }

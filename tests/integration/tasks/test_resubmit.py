@@ -175,6 +175,7 @@ class Resubmit(unittest.TestCase):
             good, retried, dismissed = (
                 cluster.submit(*command)[0] for command in (["true"], ["test", "-e", fixed], ["false"])
             )
+            skipped = output("submit", "--after", retried, "true").strip()
             # The job spans two segments.
             lines = [{"argv": ["test", "-e", fixed]}] + [{"noop": True}] * 800
             job = output("submit", "--file=-", text="".join(json.dumps(line) + "\n" for line in lines)).strip()
@@ -198,8 +199,10 @@ class Resubmit(unittest.TestCase):
             )
             self.assertIn("its result was removed", cluster.zkq("show", good).stderr)
             pathlib.Path(fixed).touch()
-            output("retry", "--wait", retried, job)
-            cluster.wait(lambda: not any(map(exists, (retried, member, job))), 30, "the retried failures are removed")
+            self.assertEqual(len(output("retry", "--wait", retried, job).split()), 3, "the skipped task is retried too")
+            cluster.wait(
+                lambda: not any(map(exists, (retried, skipped, member, job))), 30, "the retried failures are removed"
+            )
             self.assertIn("already retried", cluster.zkq("retry", retried).stderr)
             self.assertTrue(exists(dismissed))
             output("dismiss", dismissed)
