@@ -779,6 +779,24 @@ stages:
         self.assertIn("would pass on in/b", client.zkq("retry", "--reread", "--keep-results", "last", code=1).stderr)
         client.zkq("retry", "--reread", "--rerun-changed", "--wait", "last")
 
+    def test_kept_stage_passes_on_the_input_of_an_outside_source(self):
+        client = self.new_client("data/d", "conf", "in/a")
+        source = client.submit("--wait", "--send=data", "--return=data", "true")
+        client.write(
+            "p.yaml",
+            "stages:\n  a: {receive: %s, send: [conf, in], return: [data, in], shell: cp conf data/made}\n"
+            "  b: {receive: a, send: conf, shell: grep -q new conf}\n" % source,
+        )
+        client.zkq("run", "p.yaml", code=1)
+        client.write("conf", "new")
+        retry = ["retry", "--wait", "--reread", "--keep-results", "last"]
+        client.zkq(*retry)
+        # The definition of a successful job is no longer stored.
+        client.write("conf", "newer")
+        client.zkq(*retry, "--from=b")
+        os.rename(client.path("in/a"), client.path("in/b"))
+        self.assertIn("would pass on in/a", client.zkq(*retry, "--from=b", code=125).stderr)
+
     def test_regenerated_file_is_not_taken_for_the_local_one(self):
         client = self.new_client("out/a")
         task = client.zkq(
