@@ -27,6 +27,7 @@ layer_new(const char *directory)
 
 	*layer = (struct layer){ .fields = json_object(),
 		.local = json_object(),
+		.starts = json_object(),
 		.cleared = json_object(),
 		.locations = json_object(),
 		.directory = xstrdup(directory),
@@ -42,6 +43,7 @@ layer_copy(const struct layer *layer)
 
 	json_object_update(copy->fields, layer->fields);
 	json_object_update(copy->local, layer->local);
+	json_object_update(copy->starts, layer->starts);
 	json_object_update(copy->cleared, layer->cleared);
 	json_object_update(copy->locations, layer->locations);
 	copy->labels = json_incref(layer->labels);
@@ -110,6 +112,13 @@ layer_fatal(const struct layer *layer, const char *name, const char *format, ...
 	const int code = print_error(layer, name, format, list);
 	va_end(list);
 	cli_exit(code);
+}
+
+void
+layer_record_start(struct layer *layer, const char *name, const char *text)
+{
+	if (has_word(LAYER_STARTS " receive", name))
+		add_string(ensure_array(layer->starts, name), text);
 }
 
 void

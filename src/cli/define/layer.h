@@ -11,11 +11,14 @@
 
 /* The field that tells zkq_merge() the member "file" of a layer. Despite its name, it is unrelated to origin.h. */
 #define LAYER_FILE_KEY "origin"
+/* The options that delay the start of a task or of a whole job. */
+#define LAYER_STARTS "hold start-at start-by after after-any after-fail"
 
 /* Layers are shared between stacks, and live until the command ends. */
 struct layer {
 	json_t *fields;     /* members of zkq-task(5), which only zkq_merge() combines with those of other layers */
 	json_t *local;      /* by option, an array of the arguments that the client interprets; see local_options.h */
+	json_t *starts;     /* for LAYER_STARTS and "receive", arrays of the arguments as they are written */
 	json_t *cleared;    /* the set of options that the layer removes from the weaker layers of its file */
 	json_t *locations;  /* by option, "FILE, line N", or "" for the command line; the key "" is the whole layer */
 	json_t *labels;     /* for a stage, the labels of all stages; otherwise NULL */
@@ -55,6 +58,8 @@ int layer_fail(const struct layer *layer, const char *name, const char *format, 
 _Noreturn void layer_fatal(const struct layer *layer, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Adds an argument to layer->starts if the option belongs there. */
+void layer_record_start(struct layer *layer, const char *name, const char *text);
 /* Adds an argument of a local option. Unless append is set, it replaces the earlier ones. */
 void layer_add_local(struct layer *layer, const char *name, const char *text, bool append);
 /* Returns the borrowed array of the arguments of a local option, or NULL. layer may be NULL, here and below. */

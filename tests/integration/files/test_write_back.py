@@ -797,6 +797,35 @@ stages:
         os.rename(client.path("in/a"), client.path("in/b"))
         self.assertIn("would pass on in/a", client.zkq(*retry, "--from=b", code=125).stderr)
 
+    def test_reread_refuses_an_edited_start_condition(self):
+        client = self.new_client()
+        old, new = (client.submit("--wait", "--return=v", "touch", "v") for _ in range(2))
+        script, pipeline = "#!/bin/sh\n#ZKQ %s\nfalse\n", "%s\nstages: {a: {shell: 'false', %s}}\n"
+        cases = {
+            "job.sh": (
+                script % ("--start-by=1h --receive " + old),
+                [script % ("--start-by=1h --receive " + new), script % ("--receive " + old)],
+            ),
+            "p.yaml": (
+                pipeline % ("after: " + old, ""),
+                [
+                    pipeline % ("after: " + new, ""),
+                    pipeline % ("after: " + old, "start-by: 1h"),
+                    pipeline % ("hold: true\nafter: " + old, ""),
+                ],
+            ),
+        }
+        for name, (original, edits) in cases.items():
+            client.write(name, original)
+            os.chmod(client.path(name), 0o755)
+            client.zkq("run", "./" + name, code=1)
+            for edited in edits:
+                client.write(name, edited)
+                self.assertIn("a retry cannot change a hold", client.zkq("retry", "--reread", "last", code=1).stderr)
+            client.zkq("retry", "--reread", "--no-deps", "--dry-run", "last")
+            client.write(name, original.replace("false", "true"))
+            client.zkq("retry", "--reread", "--wait", "last")
+
     def test_regenerated_file_is_not_taken_for_the_local_one(self):
         client = self.new_client("out/a")
         task = client.zkq(
