@@ -6,6 +6,7 @@
 
 #include "files/manifest_merge.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
@@ -142,6 +143,14 @@ bool
 history_begins_with(const struct manifest_entry *entry, const char *mark)
 {
 	return strlen(history_of(entry)) > HISTORY_MARK_LEN && has_prefix(entry->history + HISTORY_MARK_LEN, mark);
+}
+
+void
+history_get_first_mark(const struct manifest_entry *entry, char mark[HISTORY_MARK_LEN + 1])
+{
+	const char *history = history_of(entry);
+
+	snprintf(mark, HISTORY_MARK_LEN + 1, "%.*s", HISTORY_MARK_LEN, history + strnlen(history, HISTORY_MARK_LEN));
 }
 
 const char *

@@ -46,6 +46,8 @@ bool history_is_based_on(const struct manifest_entry *entry, const struct manife
 bool history_is_rewrite(const struct manifest_entry *entry);
 /* Returns whether the task with this mark was the first to change an entry. */
 bool history_begins_with(const struct manifest_entry *entry, const char *mark);
+/* Writes the mark of the first task that has changed an entry, or "". */
+void history_get_first_mark(const struct manifest_entry *entry, char mark[HISTORY_MARK_LEN + 1]);
 /* Returns the borrowed mark of the last task that has changed an entry, or "". */
 const char *history_get_last_mark(const struct manifest_entry *entry);
 

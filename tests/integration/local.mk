@@ -66,6 +66,7 @@ EXTRA_DIST += \
 	%D%/faults/traffic.py \
 	%D%/files/__init__.py \
 	%D%/files/contract.py \
+	%D%/files/test_apply.py \
 	%D%/files/test_contract.py \
 	%D%/files/test_local_retry.py \
 	%D%/files/test_local_run.py \

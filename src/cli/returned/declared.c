@@ -359,3 +359,105 @@ declared_covers(const json_t *declared, const json_t *holder, bool any_items)
 			return false;
 	return covers_task(declared, json_object_get(holder, "task"), items);
 }
+
+/* Returns whether a declared pattern can expand to a text. As in the write-back, an unknown variable has any value. */
+static bool
+expands_to(const json_t *declared, const char *pattern, const char *text, bool any_items)
+{
+	const char *start = strstr(pattern, TASK_REFERENCE);
+	const char *end = start ? strchr(start, '}') : NULL;
+
+	if (strcmp(pattern, text) == 0)
+		return true;
+	if (!end)
+		return any_items && fits_template(text, pattern);
+
+	const char *name = start + strlen(TASK_REFERENCE);
+	json_t *values = json_object_getn(json_object_get(declared, "env"), name, (size_t)(end - name));
+	json_auto_t *unknown = json_pack("{sb}", TASK_REFERENCE, true);
+	const char *value;
+	const json_t *unused;
+	bool found = false;
+
+	json_object_foreach (json_object_size(values) ? values : unknown, value, unused) {
+		const bool is_known = !strstr(value, TASK_REFERENCE);
+		char *expanded =
+		    xasprintf("%.*s%s%s", (int)(start - pattern), pattern, is_known ? value : "{}", end + 1);
+
+		found = found || expands_to(declared, expanded, text, any_items || !is_known);
+		free(expanded);
+	}
+	return found;
+}
+
+static bool
+has_expansion(const json_t *declared, const char *set, const char *text, bool any_items)
+{
+	const char *pattern;
+	const json_t *unused;
+
+	json_object_foreach (json_object_get(declared, set), pattern, unused)
+		if (expands_to(declared, pattern, text, any_items))
+			return true;
+	return false;
+}
+
+bool
+declared_covers_result(const json_t *declared, const json_t *spec, bool any_items)
+{
+	EACH_ITEM (pattern, json_object_get(spec, "return")) {
+		const char *text = json_string_value(pattern);
+
+		if (!text)
+			return false;
+		const bool is_of_script =
+		    is_from_script(spec, pattern_index) && has_expansion(declared, "script", text, any_items);
+
+		if (!is_of_script && !has_expansion(declared, "return", text, any_items))
+			return false;
+	}
+	return true;
+}
+
+/* ---- the options of sending ---- */
+
+/* Adds the texts in the array from[field] that to[field] lacks. */
+static void
+unite_field(json_t *to, const json_t *from, const char *field)
+{
+	EACH_ITEM (text, json_object_get(from, field))
+		if (json_is_string(text) && !contains_string(json_object_get(to, field), json_string_value(text)))
+			json_array_append(ensure_array(to, field), text);
+}
+
+static void
+unite_send_options(json_t *to, const json_t *from)
+{
+	unite_field(to, from, "excluded");
+	unite_field(to, from, "share");
+}
+
+void
+declared_add_send_options(json_t *options, const json_t *definition)
+{
+	json_auto_t *layers = list_layers(definition, json_array());
+
+	EACH_ITEM (layer, layers)
+		if (get_element(layer, "excluded", 0) || get_element(layer, "share", 0))
+			unite_send_options(ensure_object(options, get_string_or(layer, "label", "")), layer);
+}
+
+json_t *
+declared_select_send_options(json_t *options, const char *member_name)
+{
+	char *own = member_name ? xstrndup(member_name, strcspn(member_name, "[")) : NULL;
+	json_t *selected = json_object();
+	const char *label;
+	const json_t *fields;
+
+	json_object_foreach (options, label, fields)
+		if (!own || !label[0] || strcmp(label, own) == 0)
+			unite_send_options(selected, fields);
+	free(own);
+	return selected;
+}

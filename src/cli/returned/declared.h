@@ -35,3 +35,13 @@ bool declared_has_templates(const json_t *declared);
  * string such as {} may have any value, and may already be expanded.
  */
 bool declared_covers(const json_t *declared, const json_t *holder, bool any_items);
+/* Likewise for the "return_spec" of a result, in whose patterns the variables and the items are expanded. */
+bool declared_covers_result(const json_t *declared, const json_t *spec, bool any_items);
+
+/*
+ * Adds the fields "excluded" and "share" of a definition, as for declared_add(), to an object. Its keys are the labels
+ * of the stages, and "" for all members.
+ */
+void declared_add_send_options(json_t *options, const json_t *definition);
+/* Returns a new object with those fields for the member with this name. For NULL, it has those of all stages. */
+json_t *declared_select_send_options(json_t *options, const char *member_name);

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "cli/common/call.h"
+#include "files/manifest.h"
 
 struct download_options {
 	const char *directory;    /* created if it is missing */
@@ -15,8 +16,14 @@ struct download_options {
 	bool spares_inputs;       /* the job has not succeeded, so its input stays as it is for a retry */
 };
 
-/* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
-int download_merge(const json_t *ended);
+/*
+ * Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads.
+ * For --apply, applied_id is the id of the task or job, and a result that cannot be read is an error. Otherwise it is
+ * NULL, and such a result is left to download_result().
+ */
+int download_merge(const json_t *ended, const char *applied_id);
+/* Returns the borrowed version that download_merge() has chosen for a path, or NULL. */
+const struct manifest_entry *download_find_newest(const char *path);
 int download_result(const json_t *ended, const struct download_options *options, json_t *names);
 /*
  * Call this after the downloads for this task, job or selection of members. In the directory of the submission, it

@@ -15,6 +15,7 @@
 #include <unistd.h>
 #include <uthash.h>
 
+#include "cli/files/local_inputs.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
 
@@ -106,6 +107,33 @@ walk_pattern(const char *pattern, visit_fn *visit, void *context)
 	free(plain);
 }
 
+struct input_walk {
+	visit_fn *visit;
+	void *context;
+};
+
+static bool
+visit_input(void *context, int parent, const char *name, const char *path, const struct stat *file)
+{
+	const struct input_walk *walk = context;
+
+	if (parent != AT_FDCWD && (confine_is_trash(name) || !local_inputs_contain(path)))
+		return false;
+	return walk->visit(walk->context, parent, name, path, file);
+}
+
+static void
+walk_input(void *walk, const char *path)
+{
+	walk_file(AT_FDCWD, path[0] ? path : ".", path, visit_input, walk);
+}
+
+void
+walk_inputs(visit_fn *visit, void *context)
+{
+	local_inputs_each(walk_input, &(struct input_walk){ visit, context });
+}
+
 /* ---- versions ---- */
 
 int
@@ -183,6 +211,13 @@ snapshot_update(const char *path, const struct stat *file)
 	HASH_ADD_STR(records, path, record);
 }
 
+/* Zeros match no file. */
+void
+snapshot_record_edit(const char *path)
+{
+	snapshot_update(path, &(struct stat){ 0 });
+}
+
 static bool
 record_file(void *context, int parent, const char *name, const char *path, const struct stat *cached)
 {
@@ -195,9 +230,10 @@ record_file(void *context, int parent, const char *name, const char *path, const
 		return true;
 	if (stat_uncached(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
 		return false;
-	/* Zeros match no file, so that such a change counts as an edit. */
-	const struct stat zeros = { 0 };
-	snapshot_update(path, has_changed_since_start(&file) ? &zeros : &file);
+	if (has_changed_since_start(&file))
+		snapshot_record_edit(path);
+	else
+		snapshot_update(path, &file);
 	if (is_racy(&file) && manifest_read_local(parent, name, &entry)) {
 		strcpy(find_record(path)->checksum, entry.checksum);
 		manifest_free_entry(&entry);

@@ -16,6 +16,8 @@ typedef bool visit_fn(void *context, int parent, const char *name, const char *p
 void walk_file(int parent, const char *name, const char *path, visit_fn *visit, void *context);
 /* Like walk_file(), for all that a pattern of --return covers. A link that the pattern itself names is followed. */
 void walk_pattern(const char *pattern, visit_fn *visit, void *context);
+/* Like walk_file(), for the inputs (cli/files/local_inputs.h) without their excluded files and without a trash. */
+void walk_inputs(visit_fn *visit, void *context);
 /* Returns the directory above the first wildcard, or else the pattern itself. The caller frees it. */
 char *cut_at_wildcard(const char *pattern);
 /* Like strcmp(). */
@@ -31,5 +33,7 @@ struct timespec snapshot_get_start(void);
 void snapshot_add(const char *pattern);
 /* Records that this process has written or, if file is NULL, deleted a path. */
 void snapshot_update(const char *path, const struct stat *file);
+/* Records that the user has changed or removed a path since the submission. */
+void snapshot_record_edit(const char *path);
 /* Returns whether a path is as it was recorded. file is not used if local has the type ENTRY_DELETED. */
 bool snapshot_matches(const char *path, const struct stat *file, const struct manifest_entry *local);

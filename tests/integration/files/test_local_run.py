@@ -103,7 +103,7 @@ def cases(has_store):
     step = st.fixed_dictionaries(
         {
             "form": st.sampled_from(["task", "task", "array", "each", "pipeline"]),
-            "how": st.sampled_from(["run", "run", "run", "submit", "retry", "cron", "get"]),
+            "how": st.sampled_from(["run", "run", "run", "submit", "retry", "cron", "get", "apply"]),
             "send": st.sampled_from([".", ".", ".", "d", None]),
             "exclude": st.sampled_from([None] * 6 + ["b.txt", "out"]),
             "return": st.sampled_from([(".",), (".",), *RETURNS]),
@@ -373,6 +373,9 @@ class Step:
         if self.how == "get":
             self.require(self.zkq("submit", "--wait", *options))
             return self.zkq("get", "--trust-file", "--directory=%s/got" % self.directory, "last")
+        if self.how == "apply":
+            self.require(self.zkq("submit", "--wait", *options))
+            return self.apply_twice()
         (self.directory / "broken").touch()
         if self.zkq("run", *options).returncode == 0:
             raise Wrong("a failure was not reported")
@@ -380,6 +383,15 @@ class Step:
             raise Wrong("a task that failed has changed local files")
         (self.directory / "broken").unlink()
         return self.zkq("retry", "-f", "last")
+
+    def apply_twice(self):
+        done = self.zkq("get", "--apply", "last")
+        tree = read_tree(self.local)
+        if done.returncode == 0 and self.zkq("get", "--apply", "last").returncode != 0:
+            raise Wrong("a repeated write-back was refused")
+        if find_changes(tree, read_tree(self.local)):
+            raise Wrong("a repeated write-back has changed files", find_changes(tree, read_tree(self.local)))
+        return done
 
     # ---- the comparison ----
 

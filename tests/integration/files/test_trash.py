@@ -4,6 +4,7 @@ import concurrent.futures
 import itertools
 import os
 import pathlib
+import re
 import shutil
 import signal
 import stat
@@ -219,27 +220,46 @@ class Trash(unittest.TestCase):
         self.assertEqual(saved, [("1.deleted", "moved"), ("2.deleted", "%s-%d" % (TRASH, os.geteuid()))])
 
     def kill_client(self, call, number, has_links):
-        """Kills a client before it makes a system call for the number-th time. Returns False if it has finished
-        first."""
+        """Kills a client before it makes a system call for the number-th time, and completes its write-back. Returns
+        False if it has finished first."""
         removed = ["d/deleted", "emptied", "moved", "to-directory", "to-link"]
-        client = self.new_client("edited", *removed)
+        client = self.new_client("edited", "to-file/a", "unsent", *removed)
         script = (
             "rm -r d to-*; : >emptied; mv moved new; printf + >>edited; mkdir to-directory; touch to-directory/a; "
-            "ln -s new to-link"
+            "ln -s new to-link; touch to-file unsent"
         )
+        sent = ["--send=" + name for name in os.listdir(client.directory) if name != "unsent"]
         tracer = [
             "strace",
             "-o/dev/null",
             *["-einject=linkat:error=EXDEV"] * (not has_links),
             "-einject=%s:signal=KILL:when=%d" % (call, number),
         ]
-        done = self.run_through(tracer, client, *IN_PLACE, script)
+        done = self.run_through(tracer, client, "run", "--return=unsent", *sent, *IN_PLACE[2:], script)
         self.assertIn(done.returncode, [0, -signal.SIGKILL], done.stderr)
         trash = dict(read_trash(client.directory))
         self.assertEqual(trash, {name: name.encode() for name in trash})
         self.assertIn(client.read("edited"), ["edited", "edited+"])
         for name in set(removed) - set(trash):
             self.assertEqual(client.read(name), name)
+
+        # A client that is killed before it prints the id has not recorded its submission.
+        ids = re.findall(r"(?m)^zkq run: (default\S+)$", done.stderr)
+        if ids:
+            client.zkq("wait", *ids)
+            client.zkq("get", "--apply", *ids)
+            names = {name for name in os.listdir(client.directory) if not name.startswith(".zkq-")}
+            wanted = {
+                "edited": "edited+",
+                "emptied": "",
+                "new": "moved",
+                "to-file": "",
+                "to-link": "moved",
+                "unsent": "",
+            }
+            self.assertEqual({name: client.read(name) for name in names - {"to-directory"}}, wanted)
+            self.assertEqual(os.listdir(client.path("to-directory")), ["a"])
+            self.assertEqual(set(dict(read_trash(client.directory))), {*removed, "to-file/a", "unsent"})
         return done.returncode != 0
 
     @stories.slow

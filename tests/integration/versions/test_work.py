@@ -121,6 +121,13 @@ class Work(unittest.TestCase):
                 self.assertEqual(file.read(), data)
         self.assertEqual(client.zkq("logs", "last").stdout, "moved\n")
 
+    def check_apply(self, client):
+        client.write("in/1", os.urandom(LARGE_FILE_BYTES))
+        client.write("in/2", "small")
+        client.submit("--wait", "--array=1-2", "--send=in/{}", "--return=in", "mv", "in/{}", "in/{}.done")
+        client.zkq("get", "--apply", "last")
+        self.assertEqual(sorted(os.listdir(client.path("in"))), ["1.done", "2.done"])
+
     def check_corrected_pipeline(self, client, retry_version):
         client.write("numbers", "1\n2\n3\n4\n")
         client.write("sums.yaml", PIPELINE)
@@ -172,6 +179,8 @@ class Work(unittest.TestCase):
             for name, by_url in ("direct", False), ("remote", True):
                 client = mixed.Client(cluster, name, client_version, by_url)
                 self.check_files(client)
+                if client_version == NEW:
+                    self.check_apply(client)
                 self.check_corrected_pipeline(client, retry_version=client_version)
                 self.check_schedules(client)
                 self.check_watch(client)
