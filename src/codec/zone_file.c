@@ -7,7 +7,6 @@
 #include <string.h>
 
 /* The range is fixed, so that the same file always yields the same record. No schedule predates it. */
-#define LISTED_FROM_S 1767225600LL  /* 2026-01-01 */
 #define LISTED_UNTIL_S 2145916800LL /* 2038-01-01 */
 
 #define HEADER_SIZE 44
@@ -151,5 +150,5 @@ zone_file_read_period(const void *bytes, size_t len, int64_t start_s, int64_t en
 const char *
 zone_file_read(const void *bytes, size_t len, struct zone *zone)
 {
-	return zone_file_read_period(bytes, len, LISTED_FROM_S, LISTED_UNTIL_S, zone);
+	return zone_file_read_period(bytes, len, ZONE_LISTED_FROM_S, LISTED_UNTIL_S, zone);
 }

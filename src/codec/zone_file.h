@@ -8,6 +8,8 @@
 
 #include "core/time/zone.h"
 
+#define ZONE_LISTED_FROM_S 1767225600LL /* 2026-01-01: zone_file_read() omits the rules before this time */
+
 /*
  * Parses the contents of a zone file into *zone. The result is the POSIX TZ rule in the file's footer, plus exceptions
  * for the periods from 2026 to 2037 in which the listed transitions differ from that rule. Zone files are not reliable

@@ -34,6 +34,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_transfer.py \
 	%D%/zkq/_transport.py \
 	%D%/zkq/_upload.py \
+	%D%/zkq/_zone.py \
 	%D%/zkq/airflow.py \
 	%D%/zkq/dask.py \
 	%D%/zkq/py.typed \

@@ -2,6 +2,7 @@
 /* Tests the parsing and formatting of durations, timestamps and sizes, including the error messages. */
 #include <check.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/duration.h"
@@ -198,6 +199,39 @@ START_TEST(rejects_invalid_durations)
 }
 END_TEST
 
+/* The C library would read such times as UTC. */
+START_TEST(local_times_need_their_zone)
+{
+	static const char *const missing[] = { "Europe/Berlin", ":Europe/Berlin", "CET", "Etc/GMT+5", "W-SU",
+		"/dev/null", "/" };
+	static const char *const usable[] = { "", ":", "UTC", "Etc/UTC", ":/missing/UTC", "GMT", "JST-9", "<+03>-3",
+		"CET-1CEST,M3.5.0,M10.5.0/3" };
+	static const char *const local[] = { "10:00", "mon", "2026-11-22", "2026-11-22T10:00:00" };
+	static const char *const absolute[] = { "2h", "2026-11-22T10:00:00Z", "2026-11-22 10:00+01:00" };
+	const int64_t now_ms = 1795255200000;
+	int64_t ms;
+
+	setenv("TZDIR", "/dev/null", 1);
+	for (size_t i = 0; i < sizeof missing / sizeof missing[0]; i++) {
+		setenv("TZ", missing[i], 1);
+		for (size_t j = 0; j < sizeof local / sizeof local[0]; j++) {
+			const char *why = timestamp_parse(local[j], false, now_ms, &ms);
+
+			ck_assert_msg(why && strstr(why, "tzdata"), "%s in %s", local[j], missing[i]);
+			ck_assert_ptr_nonnull(timestamp_parse_next(local[j], false, now_ms, &ms));
+			ck_assert_ptr_null(timestamp_parse(local[j], true, now_ms, &ms));
+		}
+		for (size_t j = 0; j < sizeof absolute / sizeof absolute[0]; j++)
+			ck_assert_ptr_null(timestamp_parse_next(absolute[j], false, now_ms, &ms));
+	}
+	for (size_t i = 0; i < sizeof usable / sizeof usable[0]; i++) {
+		setenv("TZ", usable[i], 1);
+		ck_assert_msg(timestamp_parse("10:00", false, now_ms, &ms) == NULL, "%s", usable[i]);
+	}
+	unsetenv("TZDIR");
+}
+END_TEST
+
 START_TEST(formats_durations)
 {
 	char b[DURATION_SIZE];
@@ -295,6 +329,7 @@ main(void)
 	tcase_add_test(tcase, rejects_invalid_durations);
 	tcase_add_test(tcase, parses_timestamps);
 	tcase_add_test(tcase, parses_future_timestamps);
+	tcase_add_test(tcase, local_times_need_their_zone);
 	tcase_add_test(tcase, formats_durations);
 	tcase_add_test(tcase, round_trip);
 	tcase_add_test(tcase, sizes);

@@ -58,7 +58,12 @@ parse_local(const char *text, struct run_time *time)
 		now_ms = start_of_day(now_ms) - 1;
 	}
 
+	const char *clock = strchr(text, ':');
 	const char *why = timestamp_parse(text, false, now_ms, &wall_ms);
+
+	/* Only the zone shows whether such a time is the start of a day. */
+	if (!why && !clock)
+		why = timestamp_check_zone();
 	if (why)
 		return why;
 	if (wall_ms <= 0)
@@ -66,7 +71,6 @@ parse_local(const char *text, struct run_time *time)
 
 	*time = (struct run_time){ .start_ms = wall_ms, .end_ms = wall_ms + 1000 };
 	memcpy(time->date, timestamp_format(wall_ms, false, local), sizeof time->date - 1);
-	const char *clock = strchr(text, ':');
 	if (!clock && wall_ms == start_of_day(wall_ms)) {
 		time->is_day = true;
 		time->end_ms = start_of_day(wall_ms + DAY_MS * 3 / 2); /* not every day has 24 hours */

@@ -15,7 +15,7 @@ struct run_time {
 };
 
 /*
- * Parses text such as "2026-12-24 02:30" or "last tue" in a zone such as "Europe/Berlin". Returns NULL, or a static
- * error text. Changes TZ temporarily, so only the main thread may call it.
+ * Parses text such as "2026-12-24 02:30" or "last tue" in a zone such as "Europe/Berlin". Returns NULL, or an error
+ * text as timestamp_parse() does. Changes TZ temporarily, so only the main thread may call it.
  */
 const char *run_time_parse(const char *text, const char *zone, struct run_time *time);

@@ -6,6 +6,7 @@ import glob
 import os
 import pickle
 import subprocess
+import sys
 import tempfile
 import threading
 import zoneinfo
@@ -444,6 +445,25 @@ def test_backfill_ends_in_a_repeated_hour(client, name):
         b"2025-10-26T01:00:00Z\n",
     ]
     schedule.remove()
+
+
+def test_times_need_their_zone(client, name, monkeypatch, tmp_path, request):
+    berlin = client.set_schedule(name, "30 0 2 1 *", ["true"], zone="Europe/Berlin")
+    utc = client.set_schedule(name + "2", "30 0 1 1 *", ["true"], zone="UTC")
+    monkeypatch.setenv("TZ", "Europe/Berlin")
+    monkeypatch.setenv("TZDIR", str(tmp_path))
+    monkeypatch.setitem(sys.modules, "tzdata", None)
+    request.addfinalizer(zoneinfo.reset_tzpath)
+    zoneinfo.reset_tzpath([])
+    zoneinfo.ZoneInfo.clear_cache()
+    with pytest.raises(zkq.Invalid, match="tzdata"):
+        client.submit(["true"], start_at=datetime.datetime(2100, 1, 1))
+    with pytest.raises(zkq.Invalid, match="tzdata"):
+        berlin.run(date=datetime.date(2026, 1, 2))
+    berlin.run(date=datetime.datetime(2026, 1, 1, 23, 30, tzinfo=datetime.timezone.utc)).wait()
+    utc.run(date=datetime.date(2026, 1, 1)).wait()
+    berlin.remove()
+    utc.remove()
 
 
 def test_members_of_retry(client):

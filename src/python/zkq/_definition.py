@@ -15,6 +15,7 @@ from . import _archive, _script
 from ._environment import separate_inherited
 from ._errors import Invalid, Json
 from ._upload import INPUT_MAX, TEMPLATE, Files
+from ._zone import check_local_zone
 
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Command = Union[str, Sequence[Argument]]
@@ -74,6 +75,8 @@ def to_json(value: Any) -> Any:
     if value is None or isinstance(value, (str, bytes, int, float)):
         return value
     if isinstance(value, datetime):
+        if value.utcoffset() is None:
+            check_local_zone()
         return value.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     if isinstance(value, timedelta):
         return value.total_seconds()

@@ -5,22 +5,22 @@ from __future__ import annotations
 import datetime
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
-from zoneinfo import ZoneInfo
 
 from ._async import operation
 from ._definition import to_item, to_request
 from ._errors import Error, Json, NotFound, check_item
 from ._task import Task
+from ._zone import load_zone
 
 if TYPE_CHECKING:
     from ._client import Client
 
 
-def _to_time(date: datetime.date, zone: ZoneInfo) -> datetime.datetime:
+def _to_time(date: datetime.date, zone: str) -> datetime.datetime:
     """Return a datetime with a time zone. A date stands for the start of its day."""
     if not isinstance(date, datetime.datetime):
-        return datetime.datetime.combine(date, datetime.time(), zone)
-    return date if date.tzinfo else date.replace(tzinfo=zone)
+        return datetime.datetime.combine(date, datetime.time(), load_zone(zone))
+    return date if date.tzinfo else date.replace(tzinfo=load_zone(zone))
 
 
 def _parse_scheduled_time(run: Json) -> datetime.datetime:
@@ -137,9 +137,9 @@ class Schedule:
         """Remove the schedule. The tasks that it has created continue."""
         await self._call("schedule.remove")
 
-    async def _read_zone(self) -> ZoneInfo:
+    async def _read_zone(self) -> str:
         await self.refresh.aio()
-        return ZoneInfo(self.info.get("zone") or "UTC")
+        return str(self.info.get("zone") or "UTC")
 
     async def _call(self, method: str, **request: Any) -> Json:
         return await self._client._call(method, {"name": self.name, "queue": self.queue, **request})

@@ -67,9 +67,19 @@ zones_read(const char *name, struct zone *zone)
 	size_t len;
 	const char *why = read_zone_file(name, bytes, &len);
 
-	if (why)
-		return why;
-	return zone_file_read(bytes, len, zone);
+	if (!why)
+		return zone_file_read(bytes, len, zone);
+	if (strcmp(name, "UTC") == 0 || strcmp(name, "Etc/UTC") == 0)
+		return zone_parse("UTC0", zone);
+	return why;
+}
+
+const char *
+zones_check_known(const char *name, int64_t at_s)
+{
+	struct zone zone;
+
+	return at_s < ZONE_LISTED_FROM_S ? zones_read(name, &zone) : NULL;
 }
 
 bool

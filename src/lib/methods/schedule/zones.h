@@ -8,9 +8,11 @@
 
 /*
  * Reads a zone such as "Europe/Berlin" from /usr/share/zoneinfo or $TZDIR, as tzset(3) does. Returns NULL, or a static
- * error message that is meant to follow the name: "is not a time zone ...".
+ * error message that is meant to follow the name: "is not a time zone ...". UTC needs no file.
  */
 const char *zones_read(const char *name, struct zone *zone);
+/* Returns the error of zones_read() if at_s precedes the rules that a schedule stores, and otherwise NULL. */
+const char *zones_check_known(const char *name, int64_t at_s);
 /*
  * Stores the name of this machine's time zone, taken from the link /etc/localtime and never from $TZ; "UTC" if that
  * file is missing. Returns false if the name is unknown, because the file is a copy instead of a link.
