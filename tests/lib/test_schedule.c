@@ -2,7 +2,10 @@
 /* Tests the methods for schedules. */
 #include "config.h"
 
+#include <stdlib.h>
+
 #include "codec/time.h"
+#include "core/util/alloc.h"
 #include "lib/methods/schedule/record.h"
 #include "tests/lib/fixture.h"
 
@@ -250,6 +253,71 @@ START_TEST(removal)
 }
 END_TEST
 
+/* A team can write any data, but must not keep the administrator from removing its schedule. */
+START_TEST(removal_of_a_padded_schedule)
+{
+	static const struct {
+		const char *path, *before, *after;
+	} rows[] = {
+		{ SCHEDULES "/nightly", "{\"v\":1,\"times\":\"@daily\",\"task\":{\"noop\":true},\"x\":\"", "\"}" },
+		{ SCHEDULES "/nightly", "{\"v\":1,\"times\":\"@daily\",\"task\":{\"noop\":true},\"given\":{\"x\":\"",
+		    "\"}}" },
+		{ SCHEDULES, "{\"v\":1,\"changes\":[{\"by\":\"", "\"}]}" },
+		{ SCHEDULES, "{\"v\":1,\"changes\":[{\"reason\":\"", "\"}]}" },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		char *data = xasprintf("%s%*s%s", rows[i].before, REQUEST_BYTES_MAX, "", rows[i].after);
+
+		reset_fixture();
+		ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+		ck_assert_int_eq(do_op(OP_SET, rows[i].path, data, 0), RC_OK);
+		free(data);
+		ck_assert_msg(change("schedule.remove") == ZKQ_OK, "row %zu: %s", i, zkq_last_error());
+		ck_assert_str_eq(list_schedules("name removed"), "nightly:true");
+	}
+}
+END_TEST
+
+START_TEST(setting_moves_between_stages)
+{
+	static const char *const jobs[] = {
+		"{'label':'a','argv':['true'],'retries':3},{'label':'b','argv':['true']}",
+		"{'label':'a','argv':['true']},{'label':'b','argv':['true'],'retries':3}",
+		"{'label':'new','argv':['true']},{'label':'a','argv':['true']},"
+		"{'label':'b','argv':['true'],'retries':3}",
+	};
+
+	for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++) {
+		ck_assert_int_eq(invoke("schedule.set",
+				     "{'name':'n','times':'@daily','zone':'UTC','job':{'tasks':[%s]}}", jobs[i]),
+		    ZKQ_OK);
+		ck_assert_int_eq(contains_string(json_object_get(reply, "changes"), "retries"), i == 1);
+	}
+}
+END_TEST
+
+/* Without its file, only the rules that a schedule stores are known, and those begin in 2026. */
+START_TEST(zone_file_is_missing)
+{
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'tokyo','times':'@daily','zone':'Asia/Tokyo'," TASK "}"),
+	    ZKQ_OK);
+	setenv("TZDIR", "/dev/null", 1);
+	ck_assert_int_eq(invoke("schedule.run", "{'name':'tokyo','scheduled_time':'2020-01-01T15:00:00Z'}"),
+	    ZKQ_EINVAL);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "tzdata"));
+	ck_assert_int_eq(invoke("schedule.run", "{'name':'tokyo'}"), ZKQ_OK);
+	ck_assert_int_eq(set_schedule("utc", "@daily"), ZKQ_OK);
+	ck_assert_int_eq(invoke("schedule.run", "{'name':'utc','scheduled_time':'2020-01-01T00:00:00Z'}"), ZKQ_OK);
+
+	setenv("TZ", "Asia/Tokyo", 1);
+	ck_assert_int_eq(invoke("job.submit", "{'job':{'tasks':[{'label':'a','argv':['true']}]}}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "warnings"), "code"), "UnknownZone");
+	unsetenv("TZ");
+	unsetenv("TZDIR");
+}
+END_TEST
+
 START_TEST(manual_run)
 {
 	ck_assert_int_eq(change("schedule.run"), ZKQ_ENOENT);
@@ -347,6 +415,7 @@ int
 main(void)
 {
 	return RUN_TESTS("schedule", all_workers_has_an_alternative, options_outlast_the_definition, invalid_schedules,
-	    daylight_saving_time, set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run,
+	    daylight_saving_time, set_and_pause, concurrent_change, name_in_two_queues, removal,
+	    removal_of_a_padded_schedule, setting_moves_between_stages, zone_file_is_missing, manual_run,
 	    cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
 }
