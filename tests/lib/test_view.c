@@ -208,6 +208,21 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 }
 END_TEST
 
+/* A run without a date would not wait for the schedule that this one follows. */
+START_TEST(advice_for_several_missed_times_has_a_date)
+{
+	start_daemons();
+	make_schedule("import", "dmm");
+	ck_assert_str_eq(problems(), "ScheduleMissed:import");
+
+	const json_t *problem = first_of("problems");
+	const json_t *request = json_object_get(json_object_get(problem, "action"), "request");
+
+	ck_assert(contains_string(json_object_get(problem, "command"), "--date"));
+	ck_assert_int_eq(get_time(request, "scheduled_time"), get_time(problem, "since"));
+}
+END_TEST
+
 START_TEST(schedules_with_one_cause_are_one_problem_until_it_is_dismissed)
 {
 	start_daemons();
@@ -320,6 +335,7 @@ main(void)
 {
 	return RUN_TESTS("view", daemons_are_missing, waiting_tasks_add_up, a_pause_is_forgotten_if_it_has_no_end,
 	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs,
-	    schedules_with_one_cause_are_one_problem_until_it_is_dismissed, brief_schedules, future_runs_are_series,
-	    a_damaged_table_has_a_failure_without_a_time, brief_workers, lists_in_pages_and_with_a_bounded_search);
+	    advice_for_several_missed_times_has_a_date, schedules_with_one_cause_are_one_problem_until_it_is_dismissed,
+	    brief_schedules, future_runs_are_series, a_damaged_table_has_a_failure_without_a_time, brief_workers,
+	    lists_in_pages_and_with_a_bounded_search);
 }

@@ -54,3 +54,21 @@ cron_report_repeat(const char *queue, const char *name)
 				 "zkq cron show %s -Q %s",
 		    get_string(follower, "name"), name, get_string(follower, "name"), queue);
 }
+
+void
+cron_report_waits(const char *queue, const char *name, const json_t *ids)
+{
+	json_t *reply;
+
+	if (settings.quiet || settings.json)
+		return;
+	cli_try("schedule.list", json_pack("{ss ss si}", "queue", queue, "name", name, "history", CRON_ALL_ROWS), NULL,
+	    NULL, &reply);
+	EACH_ITEM (row, json_object_get(get_element(reply, "items", 0), "last")) {
+		if (!get_bool(row, "waits_for_followed") || !contains_string(ids, get_string_or(row, "id", "")))
+			continue;
+		cli_message("%s: %s %s", name, get_string(row, "id"), print_advice(get_string(row, "detail")));
+		cli_message_once("%s: for the command that runs it without waiting, see: zkq cron show %s -Q %s", name,
+		    name, queue);
+	}
+}

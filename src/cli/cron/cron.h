@@ -8,7 +8,6 @@
 #include "cli/define/definition.h"
 
 #define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
-#define CRON_ALL_ROWS 10000     /* the largest history that the library accepts */
 
 /* The value of --queue for commands that describe no task; NULL = any. */
 extern const char *cron_queue;

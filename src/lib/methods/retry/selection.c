@@ -178,7 +178,8 @@ follow_chain(struct retry_set *set, struct retry_task **job)
 /* A schedule that has been loaded for this call, in its arena. */
 struct cached_schedule {
 	struct loaded_schedule schedule;
-	UT_hash_handle hh; /* by "QUEUE/NAME" */
+	struct waiting_tries waiting; /* read only for a follower; its list is not in the arena */
+	UT_hash_handle hh;            /* by "QUEUE/NAME" */
 };
 
 /* For a run that has no stored turn. Scheduled times are whole seconds, and the times of manual runs never are. */
@@ -237,19 +238,39 @@ load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const 
 		entry = arena_alloc(&call->arena, sizeof *entry);
 		HASH_ADD_KEYPTR(hh, *cache, key, strlen(key), entry);
 		error = schedule_load(call, queue, name, &entry->schedule);
+		if (error == ZKQ_OK && entry->schedule.record.follows)
+			error = waiting_tries_read(call, queue, &entry->waiting);
 	}
 	*found = entry;
 	return error;
 }
 
-/* Deselects and answers a try that is superseded. */
+/*
+ * Deselects and answers a try that is superseded, or whose time already has a try that waits for the followed schedule.
+ * That schedule's success would release both.
+ */
 static void
-check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, const struct rec_cursor *table)
+check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, const struct cached_schedule *entry)
 {
-	if (is_superseded(table, task, run_table_row_time(table, turn))) {
+	const struct rec_cursor *table = &entry->schedule.table;
+	const struct waiting_try *waiting = waiting_tries_find(&entry->waiting, turn->schedule, turn->at_ms);
+	/* The waiting try may be the earlier retry of this one, which is reported as such. */
+	const bool is_duplicate = waiting && waiting->turn.wait == TURN_WAIT && !task->retried_as.token[0];
+	struct arena *arena = &set->call->arena;
+
+	if (!json_object_get(set->call->request, "ids")) {
+		if (is_duplicate || is_superseded(table, task, run_table_row_time(table, turn))) {
+			task->selected = false;
+			task->details = json_pack("{sb}", "superseded", true);
+			retry_set_answer(set, task, ZKQ_OK, NULL);
+		}
+	} else if (is_duplicate) {
+		/* A user who gives the id of a superseded run means it, so only this case is refused. */
 		task->selected = false;
-		task->details = json_pack("{sb}", "superseded", true);
-		retry_set_answer(set, task, ZKQ_OK, NULL);
+		retry_set_answer(set, task, ZKQ_EINVAL,
+		    arena_printf(arena,
+			"another run for its time is already waiting; wait for it, or cancel it first: zkq cancel %s",
+			task_id_format(arena, &waiting->id)));
 	}
 }
 
@@ -266,9 +287,8 @@ check_runs(struct retry_set *set)
 		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
 		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &entry);
-		/* A user who gives the id of a superseded run means it. */
-		if (error == ZKQ_OK && entry->schedule.is_valid && !json_object_get(set->call->request, "ids"))
-			check_run(set, task, &turn, &entry->schedule.table);
+		if (error == ZKQ_OK && entry->schedule.is_valid)
+			check_run(set, task, &turn, entry);
 		if (error == ZKQ_OK && task->selected && turn.trigger != RUN_MANUAL)
 			error = pairs_check_repetition(set->call, task->id.queue, turn.schedule, &entry->schedule,
 			    &turn.at_ms, 1);
@@ -276,6 +296,8 @@ check_runs(struct retry_set *set)
 			break;
 	}
 
+	for (struct cached_schedule *entry = cache; entry; entry = entry->hh.next)
+		free(entry->waiting.list);
 	HASH_CLEAR(hh, cache);
 	return error;
 }
