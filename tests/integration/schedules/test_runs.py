@@ -12,6 +12,7 @@ import zoneinfo
 
 from harness import stories
 from harness.conditions import daily
+from harness.proxy import UP, Forwarder
 from harness.stories import Cluster
 from harness.userdir import Client
 
@@ -31,6 +32,19 @@ def zone_at_noon():
 def days_ago(count):
     """Returns a date in the zone of zone_at_noon(). A follower cannot use fixed dates, which become too old."""
     return str(datetime.date.fromisoformat(zone_at_noon()[1]) - datetime.timedelta(days=count))
+
+
+class NameCounter(Forwarder):
+    """Counts how often a client sends a name to ZooKeeper."""
+
+    def __init__(self, target, name):
+        self.name, self.count = name, 0
+        super().__init__(target)
+
+    def pass_on(self, pair, way, data):
+        if way == UP:
+            self.count += data.count(self.name)
+        return super().pass_on(pair, way, data)
 
 
 class Runs(unittest.TestCase):
@@ -492,6 +506,94 @@ class Runs(unittest.TestCase):
         self.zkq("cron", "set", "mart", "--tz=" + zone, "--at=02:00", "--follows=load", "false")
         self.zkq("cron", "run", "--wait", "--date=" + today, "--ignore-follows", "mart", code=1)
         self.assertIn("waits for the run of load for " + today, self.zkq("cron", "run", "mart").stderr)
+
+    def test_waiting_time_gets_no_second_run(self):
+        """Each way to repeat a failed run says what it waits for, and is refused while any other waits."""
+        zkq = self.zkq
+        zone, today = zone_at_noon()
+        options = "--tz=" + zone, "--at=02:00"
+        zkq("cron", "set", "mart", *options, "false")
+        failed = zkq("cron", "run", "--wait", "--date=" + today, "mart", code=1).stdout.strip()
+        self.set_load(*options)
+        zkq("cron", "set", "mart", "--follows=load")
+        plain, dated, retry = ("cron", "run", "mart"), ("cron", "run", "--date=" + today, "mart"), ("retry", failed)
+        for first in plain, dated, retry:
+            done = zkq(*first)
+            self.assertIn("waits for the run of load for " + today, done.stderr)
+            for second in plain, dated, retry:
+                self.assertIn("already", zkq(*second, code=1 if second == retry else 65).stderr)
+            zkq("retry", "--schedule=mart", "--yes", code=None)
+            self.assertEqual(self.schedule("mart")["unfinished"], done.stdout.split())
+            zkq("cancel", done.stdout.strip())
+
+        # The regular run waits without a task.
+        zkq("cron", "set", "often", "--tz=" + zone, "--every=1s", "--follows=load@today", "true")
+        row = self.cluster.wait(lambda: self.schedule("often")["last"], 60, "a time falls due")[0]
+        self.assertIn("already waits", zkq("cron", "run", "--date=" + row["at"], "often", code=65).stderr)
+
+    def write_schedules(self, zone, **schedules):
+        self.client.write(
+            "s.yaml", json.dumps({"queue": "default", "tz": zone, "shell": "true", "schedules": schedules})
+        )
+
+    def test_refused_file_changes_nothing(self):
+        zkq = self.zkq
+        zone, today = zone_at_noon()
+        mart = {"at": "02:00", "follows": "load@today", "where": "worker==w2"}
+        self.write_schedules(zone, first={"at": "01:00"}, load={"at": "02:00"}, mart=mart)
+        zkq("cron", "apply", "s.yaml")
+        zkq("cron", "run", "--wait", "--date=" + today, "load")
+        released = zkq("cron", "run", "--date=" + today, "mart").stdout.strip()
+        self.cluster.wait(lambda: self.schedule("mart")["last"][0]["state"] == "waiting", 60, "the mart is released")
+        before = zkq("cron", "export").stdout
+        for source, problem in ("load", "zkq cancel " + released), ("renamed", "mart follows load, which --prune"):
+            self.write_schedules(zone, first={"at": "01:30"}, **{source: {"at": "23:00"}}, mart=mart)
+            for options in ["--dry-run"], []:
+                self.assertIn(problem, zkq("cron", "apply", "--prune", *options, "s.yaml", code=65).stderr)
+        self.assertEqual(zkq("cron", "export").stdout, before)
+        self.assertIn("mart follows load", zkq("cron", "remove", "-q", "load").stderr)
+
+    @stories.direct
+    def test_requests_of_apply_grow_linearly(self):
+        """Each schedule follows the one before it, and is due later today."""
+        zone, _ = zone_at_noon()
+        host, port, chroot = re.fullmatch(r"(.*):(\d+)(.*)", self.cluster.environment["ZKQ_ZK"]).groups()
+
+        def count_requests(count):
+            counts = []
+            for at, options in ("22:00", []), ("23:00", ["--dry-run"]), ("23:00", []):
+                names = [f"s{count}-{number}" for number in range(count)]
+                chain = {name: {"at": at, "follows": source} for source, name in zip(names, names[1:])}
+                self.write_schedules(zone, **{names[0]: {"at": at}}, **chain)
+                with NameCounter((host, int(port)), b"/s%d-0" % count) as link:
+                    through_link = {"ZKQ_ZK": link.endpoint + chroot}
+                    self.zkq("cron", "apply", *options, "s.yaml", env=through_link, code=1 if options else 0)
+                    counts.append(link.count)
+            return counts
+
+        # With linearly many requests, each schedule is read equally often however many others there are.
+        self.assertEqual(count_requests(3), count_requests(8))
+
+    def test_dates_need_their_zone(self):
+        zkq = self.zkq
+        missing = {"TZDIR": self.client.path("running"), "TZ": "Asia/Tokyo"}
+        zkq("cron", "set", "berlin", "--at=00:30", "--tz=Europe/Berlin", "true")
+        for command in (
+            ("cron", "run", "--date=2025-11-01..2025-11-03", "berlin"),
+            ("cron", "run", "--date=2025-11-01Z", "berlin"),
+            ("show", "berlin@yesterday"),
+            ("submit", "--date=2025-11-01T20:00:00Z", "true"),
+            ("submit", "--start-at=18:00", "true"),
+            ("cancel", "--until=yesterday", "--yes"),
+        ):
+            done = zkq(*command, env=missing, code=None)
+            self.assertIn("install the package tzdata", done.stderr, command)
+            self.assertIn(done.returncode, (64, 65), command)
+        self.assertEqual(self.cluster.live(), [])
+        zkq("cron", "set", "utc", "--at=00:30", "--tz=UTC", "printenv", "ZKQ_DATE", env=missing)
+        self.assertEqual(zkq("cron", "run", "-f", "--date=2025-11-01", "utc", env=missing).stdout, "2025-11-01\n")
+        self.client.write("p.yaml", "stages:\n  a: {shell: 'true'}\n")
+        self.assertIn("ZKQ_DATE is today's date in UTC", zkq("submit", "p.yaml", env=missing).stderr)
 
     def test_files_may_reverse_the_order(self):
         def apply(first, second, code=0):
