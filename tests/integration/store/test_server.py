@@ -18,6 +18,8 @@ from harness.stories import Cluster
 from harness.zkserver import free_port
 
 PIECE_MAX = 8 << 20
+CLONE_NEWNET = 0x40000000
+ADDRESSES = "192.0.2.1", "192.0.2.2"
 LARGE = random.Random(1).randbytes(PIECE_MAX)
 
 
@@ -206,6 +208,37 @@ class Server(unittest.TestCase):
                     if count == 20:
                         self.assertEqual(client.put(b"small"), 200)
                 self.assertEqual(other.put(LARGE), 200)
+
+    def test_new_address_is_announced(self):
+        """One thread has a network of its own, in which the store reaches ZooKeeper from one of two addresses."""
+
+        def enter_network():
+            if not shutil.which("ip") or ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+                raise unittest.SkipTest("needs ip(8) and the right to create a network namespace")
+            script = "ip link set lo up; ip address add %s dev lo; ip address add %s dev lo" % ADDRESSES
+            subprocess.run(["sh", "-ec", script], check=True)
+
+        def list_hosts():
+            parents = cluster.root + "/store", cluster.root + "/queues/default/storekeys"
+            records = [cluster.record(f"{parent}/{name}") for parent in parents for name in cluster.children(parent)]
+            return {record["address"].partition(":")[0] for record in records if record}
+
+        with concurrent.futures.ThreadPoolExecutor(1) as inside, Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            host, port, chroot = re.fullmatch(r"(.*):(\d+)(.*)", cluster.ensemble.connect_string).groups()
+            Forwarder((host, int(port))).stop()  # starts the thread of all forwarders in the outer network
+            inside.submit(enter_network).result()
+            old, new = (
+                self.enterContext(inside.submit(Forwarder, (host, int(port)), own).result()) for own in ADDRESSES
+            )
+            new.cut()
+            hosts = old.endpoint + "," + new.endpoint + chroot
+            inside.submit(cluster.store, hosts=hosts, extra=["--http-address=0.0.0.0:0"], twin=False).result()
+            self.assertEqual(list_hosts(), {ADDRESSES[0]})
+            new.forward()
+            old.cut()
+            cluster.wait(lambda: list_hosts() == {ADDRESSES[1]}, 60, "the announcement and the tokens change")
 
     def test_full_disk(self):
         with diskimage.mounted() as disk, started(backends.Directory(disk)) as (cluster, _, client):
