@@ -59,6 +59,11 @@ void follow_defer_signals(const char *noun);
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
 void follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task);
+/*
+ * If the definition, which may be NULL, or the stored one returns files, prints the problems of the file store until
+ * follow_end(). A task that cannot upload its files counts as running, so its state does not show why it takes so long.
+ */
+void follow_watch_store(const json_t *definition);
 /* For work after the end of the job: the first signal then only sets follow_interrupted(). */
 void follow_record_signals(void);
 /* If standard output has lost its reader, cancels the task or job as its owner, and otherwise exits. */

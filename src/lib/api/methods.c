@@ -47,6 +47,7 @@
 	X(schedule_run) \
 	X(schedule_set) \
 	X(task_attach) \
+	X(store_problems) \
 	X(store_prune) \
 	X(task_cancel) \
 	X(task_dismiss) \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * problems.c: gathers the facts for the list of problems.
+ * problems.c: gathers the facts for the list of problems, and has the method store.problems, which needs only a few.
  *
  * The rules of the core see only the snapshot, so this file then adds the names and causes that cost a read. That
  * happens before schedules and failures join the list, while every id in it is that of a task in the snapshot.
@@ -312,3 +312,36 @@ diagnosis_free(struct diagnosis *diagnosis)
 	json_decref(diagnosis->parts.schedules);
 	tree_snapshot_free(&diagnosis->list.snapshot);
 }
+
+/* ---- store.problems ---- */
+
+static int
+run_store_problems(struct zkq_call *call, const json_t *request)
+{
+	const char *queue = get_string(request, "queue");
+	const struct zk_reply *space = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_BYTES);
+	struct problem_list list = { &call->arena, ensemble_clock_now(call->handle), NULL };
+	json_auto_t *stores = NULL;
+	const int error = store_read_instances(call, &stores);
+
+	if (error != ZKQ_OK)
+		return error;
+
+	json_auto_t *usage = store_record_parse(space);
+	json_t *problems = ensure_array(call->reply, "problems");
+
+	diagnose_stores(&list, stores);
+	problem_check_store_limit(&list, queue, get_string(usage, "problem"));
+	for (const struct problem *problem = list.first; problem; problem = problem->next)
+		add_value(problems, describe_problem(&list, problem));
+	return ZKQ_OK;
+}
+
+const struct method method_store_problems = {
+	.name = "store.problems",
+	.params =
+	    (const struct param[]){ { "queue", PARAM_STRING, .required = true, .check = check_queue_name }, { 0 } },
+	.run = run_store_problems,
+	.reads = true,
+	.console = true,
+};

@@ -158,5 +158,6 @@ class Api(unittest.TestCase):
         call("worker.drain", workers=["gone"], absent=True)
         call("worker.remove", workers=["gone"])
         call("dispatcher.list")
+        call("store.problems", queue="default")
         call("cluster.ping")
         call("cluster.doctor")

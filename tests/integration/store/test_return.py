@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """How returned files leave a worker: on a small or full disk, and with a store that fails."""
+import concurrent.futures
 import os
+import signal
 import subprocess
 import unittest
 
 from harness import conditions, stories
+from harness.httpclient import Web
 from harness.stories import Cluster
 from harness.userdir import Client
 
@@ -70,6 +73,43 @@ class WithStore(unittest.TestCase):
 
     def stored_bytes(self):
         return sum(len(self.cluster.objects.read(name)) for name in self.cluster.objects.names())
+
+    def test_run_names_the_missing_store(self):
+        """The tasks print something, and count as running, so nothing else explains the wait."""
+        self.store.terminate()
+        runs = [
+            subprocess.Popen(
+                self.cluster.program("zkq")
+                + ["run", *options, "--shell", "echo started; head -c 1M /dev/urandom >%s" % name],
+                cwd=self.client.directory,
+                env=self.cluster.environment,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                text=True,
+            )
+            for name, options in (("a", ["--return=a"]), ("b", ["--return=b", "--array=1"]))
+        ]
+        for run in runs:
+            self.assertTrue(any("no zkq-store is running" in line for line in run.stderr))
+        self.cluster.store("s2", twin=False)
+        for run in runs:
+            self.assertNotIn("no zkq-store is running", run.communicate()[1])
+            self.assertEqual(run.returncode, 0)
+
+    @stories.slow
+    def test_download_by_url_outlasts_a_silent_store(self):
+        task = self.client.submit("--wait", "--return=out", "--shell", "head -c 1M /dev/urandom >out")
+        self.worker.kill()
+        web = Web(self.cluster)
+        by_url = {"ZKQ_URL": f"{web.url}/#key={web.link_key}"}
+        self.client.zkq("get", "--directory=before", task, env=by_url)
+        self.store.suspend()
+        with concurrent.futures.ThreadPoolExecutor() as executor:
+            get = executor.submit(self.client.zkq, "get", "--directory=during", task, env=by_url)
+            self.cluster.wait(lambda: get.done() or "waiting to continue" in web.log(), 110, "zkq-web waits")
+            self.store.signal(signal.SIGCONT)
+            get.result()
+        subprocess.run(["cmp", "before/out", "during/out"], cwd=self.client.directory, check=True)
 
     def test_unchanged_files_do_not_travel(self):
         client = self.client
