@@ -25,6 +25,8 @@ dist_snakemake_SCRIPTS = \
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 
+rundropindir = $(systemdsystemunitdir)/run-.scope.d
+dist_rundropin_DATA = %D%/systemd/run-.scope.d/zkq.conf
 sessiondropindir = $(systemdsystemunitdir)/session-.scope.d
 dist_sessiondropin_DATA = %D%/systemd/session-.scope.d/zkq.conf
 

@@ -43,5 +43,6 @@ fi
 %files -f files
 /opt/zkq
 %dir /etc/zkq
+%dir /usr/lib/systemd/system/run-.scope.d
 %dir /usr/lib/systemd/system/session-.scope.d
 %config(noreplace) /etc/zkq/zkq.conf

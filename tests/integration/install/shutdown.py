@@ -14,11 +14,13 @@ printf '[worker]\nslots = 4\n' >> /etc/zkq/zkq.conf
 echo 'auth sufficient pam_permit.so' | cat - /etc/pam.d/su-l > /run/su-l; cp /run/su-l /etc/pam.d
 systemctl restart zkq-worker
 """
-# Each task needs its session or the service during its grace period, so a wrong order shows without winning a race.
+# Each task needs its session, a scope or the service during its grace period, so a wrong order shows without
+# winning a race.
 TASKS = r"""cat > /srv/session <<'END'
 trap : TERM
 su - root -c 'touch /tmp/ready-session; exec sleep infinity' | cat
 sleep 4; systemctl -q is-active "$(cat /run/scope)" && touch /tmp/had-session
+systemctl -q is-active run-other.scope && touch /tmp/had-scope
 END
 cat > /srv/service <<'END'
 trap 'sleep 4; test -d /run/database && touch /tmp/had-service; exit 1' TERM
@@ -40,7 +42,7 @@ def check_removed(machine):
         20,
         "the units of the worker have stopped",
     )
-    machine.run("test ! -e /lib/systemd/system/session-.scope.d")
+    machine.run("test ! -e /lib/systemd/system/session-.scope.d && test ! -e /lib/systemd/system/run-.scope.d")
     check_login(machine)
 
 
@@ -52,6 +54,8 @@ def check_power_off(case, machine, prepare=lambda: None):
         "systemd-run -q -p DefaultDependencies=no su - root -c "
         "'grep -om1 \"session-.*scope\" /proc/self/cgroup > /run/scope; exec sleep infinity'"
     )
+    machine.run("systemd-run -q -p DefaultDependencies=no systemd-run -q --scope --unit=run-other sleep infinity")
+    machine.run("until systemctl -q is-active run-other.scope; do sleep 0.1; done")
     tasks = [
         machine.submit("sh /srv/session"),
         machine.submit("sh /srv/service"),
@@ -68,7 +72,7 @@ def check_power_off(case, machine, prepare=lambda: None):
     wait_until(lambda: machine.process.poll() is not None, 120, "the machine is down")
 
     console = machine.console()
-    case.assertEqual(re.findall(r"/tmp/had-(\w+)", console), ["service", "session"], console[-4000:])
+    case.assertEqual(re.findall(r"/tmp/had-(\w+)", console), ["scope", "service", "session"], console[-4000:])
     states = [re.search(re.escape(task) + r",[^,]*,(\w+)", console)[1] for task in tasks]
     case.assertEqual(states, ["waiting", "waiting", "lost"])
     case.assertNotIn("ordering cycle", console.lower())
