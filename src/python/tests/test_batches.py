@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Batches and shared data. The tests that need a certain batch get it from chunksize or the fixture "together"."""
+import atexit
 import concurrent.futures
 import functools
 import math
@@ -7,6 +8,7 @@ import os
 import pickle
 import re
 import signal
+import subprocess
 import sys
 import time
 import tracemalloc
@@ -146,6 +148,33 @@ def test_output_belongs_to_each_call(together):
     assert [future.task.output() for future in futures] == [b"one\n", b"two\n", b""]
     assert futures[1].task.output("stderr") == b"error\n"
     assert zkq.Client().task(futures[0].task.id).output() == b"one\ntwo\n"
+
+
+def test_child_that_opens_a_stream_loses_no_output(together):
+    futures, _ = together(
+        lambda: os.system("echo one >/dev/stderr"),
+        lambda: os.system("echo two >/dev/stderr; seq 100000 >/dev/stdout"),
+        lambda: os.system("echo three >/dev/stderr"),
+    )
+    concurrent.futures.wait(futures)
+    assert [future.task.output("stderr") for future in futures] == [b"one\n", b"two\n", b"three\n"]
+    assert futures[1].task.output().split() == [b"%d" % number for number in range(1, 100001)]
+    whole = zkq.Client().task(futures[0].task.id)
+    assert whole.output("stderr") == b"one\ntwo\nthree\n" and not whole.info.get("orphans_killed")
+
+
+def test_background_child_can_write_after_the_calls(together, tmp_path):
+    """It writes more than a pipe holds while the runner exits, and must neither block nor get SIGPIPE."""
+
+    def start_child():
+        child = subprocess.Popen(
+            f"read line; seq 100000 && touch {tmp_path}/written", shell=True, stdin=subprocess.PIPE
+        )
+        atexit.register(child.communicate, b"\n", timeout=60)
+
+    futures, _ = together(start_child, int)
+    assert [future.result() for future in futures] == [None, 0]
+    assert (tmp_path / "written").exists()
 
 
 def wait_for(path):
