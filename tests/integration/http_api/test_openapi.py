@@ -2,11 +2,11 @@
 """Uses openapi.json as a client would: to derive invalid requests, and to generate a client."""
 import functools
 import json
-import os
 import pathlib
 import re
 import shutil
 import subprocess
+import tempfile
 import unittest
 import urllib.parse
 
@@ -98,6 +98,33 @@ const log = ok(await client.POST("/queues/{queue}/run", { params, body: { shell:
 console.log(log.trim().split(": ").pop());
 """
 
+# For each further generator: its command, and a program that submits a task with the client that it has generated.
+GENERATORS = {
+    "swagger-typescript-api@13": (
+        "swagger-typescript-api generate --silent --path openapi.json --output swagger --name api.ts",
+        """
+import { Api } from "./swagger/api";
+const id: string | undefined = (await new Api().queues.submitTasks("default", { argv: ["true"] })).data.id;
+// @ts-expect-error: a member that several schemas share has its type
+await new Api().taskList.taskList({ ids: 7 });
+""",
+    ),
+    "openapi-typescript-codegen@0.31": (
+        "openapi --input openapi.json --output codegen",
+        """
+import { DefaultService } from "./codegen";
+await DefaultService.submitTasks("default", { argv: ["true"] });
+""",
+    ),
+    "oazapfts@7": (
+        "oazapfts openapi.json oazapfts.ts",
+        """
+import { submitTasks } from "./oazapfts";
+await submitTasks("default", { argv: ["true"] });
+""",
+    ),
+}
+
 
 def served_operations():
     for path, operations in schema.SPEC["paths"].items():
@@ -178,7 +205,6 @@ class Spec(unittest.TestCase):
         for spec in schema.SPEC, schema.PUBLISHED:
             for reference in references_in(spec):
                 self.assertTrue(resolve(reference, spec))
-                self.assertRegex(reference["$ref"], "^#/components/")  # generators mistranslate other references
         names = [operation["operationId"] for _, _, operation in served_operations()]
         self.assertEqual(len(names), len(set(names)))
         with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
@@ -193,6 +219,16 @@ class Spec(unittest.TestCase):
                 routes.remove((verb, path))
         self.assertEqual(routes, set())
 
+    def test_references_name_whole_components(self):
+        """Generators mistranslate a reference to a part of a schema. Give that part a component of its own."""
+        for reference in references_in(schema.PUBLISHED):
+            self.assertRegex(reference["$ref"], r"^#/components/\w+/\w+$")
+
+    def test_component_names_are_distinct(self):
+        """Generators put all kinds of components into one namespace, and convert task_name to TaskName."""
+        names = [name.lower().replace("_", "") for kind in schema.PUBLISHED["components"].values() for name in kind]
+        self.assertEqual([name for name in names if names.count(name) > 1], [])
+
     def test_console_is_not_mentioned(self):
         names = [re.escape(name) for name in set(schema.OPERATIONS) - set(schema.methods_of(schema.PUBLISHED))]
         self.assertTrue(names)
@@ -203,7 +239,7 @@ class Spec(unittest.TestCase):
     def test_replies_can_grow(self):
         operations = [one for path in schema.PUBLISHED["paths"].values() for one in path.values()]
         operations += schema.PUBLISHED["x-library-methods"].values()
-        states = resolve(SELECTOR)["properties"]["states"]["items"]["enum"]
+        states = resolve(resolve(SELECTOR)["properties"]["states"])["items"]["enum"]
         for one in published_objects([operation["responses"] for operation in operations], set()):
             self.assertIsNot(one.get("additionalProperties"), False, one)
             self.assertNotIn("oneOf", one)  # a new member could make two alternatives match
@@ -289,41 +325,36 @@ class Spec(unittest.TestCase):
             self.assertEqual(problems, [])
             self.assertEqual(len(cluster.live()), 1)
 
+
+@unittest.skipUnless(shutil.which("npm"), "npm is missing")
+class Generators(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.directory / "package.json").write_text('{"type": "module"}')
+        shutil.copy(schema.SOURCE + "/src/lib/api/openapi.json", self.directory)
+
+    def run_command(self, *command):
+        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=900, check=False)
+
+    def install(self, *packages):
+        done = self.run_command("npm", "install", "--no-audit", "--ignore-scripts", "typescript@5", *packages)
+        if done.returncode != 0:
+            self.skipTest("npm cannot install the generators: " + done.stderr[-200:])
+
+    def check(self, *command):
+        done = self.run_command(*command)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout
+
     @stories.slow
     def test_generated_client(self):
-        if not shutil.which("npm"):
-            self.skipTest("npm is missing")
-        with serve() as (cluster, web):
-            folder = cluster.folder + "/client"
-            os.mkdir(folder)
-
-            def run(*command):
-                done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=900, check=False)
-                if done.returncode != 0 and command[0] == "npm":
-                    self.skipTest("npm cannot install the generator: " + done.stderr[-200:])
-                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-                return done.stdout
-
-            for name, text in (
-                ("package.json", '{"type": "module"}'),
-                ("client.ts", CLIENT),
-                ("openapi.json", web("GET", "/v1/openapi.json").body.decode()),
-            ):
-                with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
-                    file.write(text)
-            run(
-                "npm",
-                "install",
-                "--no-audit",
-                "--ignore-scripts",
-                "openapi-typescript@7",
-                "openapi-fetch@0.14",
-                "typescript@5",
-            )
-            run("node_modules/.bin/openapi-typescript", "openapi.json", "--output", "zkq.ts")
-            run("node_modules/.bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "client.ts")
+        self.install("openapi-typescript@7", "openapi-fetch@0.14")
+        (self.directory / "client.ts").write_text(CLIENT)
+        self.check("node_modules/.bin/openapi-typescript", "openapi.json", "--output", "zkq.ts")
+        self.check("node_modules/.bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "client.ts")
+        with serve() as (_, web):
             self.assertEqual(
-                run("node", "client.js", web.url + "/v1", web.token).splitlines(),
+                self.check("node", "client.js", web.url + "/v1", web.token).splitlines(),
                 [
                     '201 3 "hello\\n12\\n" 1 Ended default 400',
                     "member1 2",
@@ -333,3 +364,17 @@ class Spec(unittest.TestCase):
                     "failed, exit code 4",
                 ],
             )
+
+    @stories.slow
+    def test_clients_of_other_generators_compile(self):
+        self.install(*GENERATORS, "@oazapfts/runtime@1")
+        programs = []
+        for command, program in GENERATORS.values():
+            self.check(*("node_modules/.bin/" + command).split())
+            programs.append("program%d.ts" % len(programs))
+            (self.directory / programs[-1]).write_text(program)
+        # This generator turns off the compiler's checks for its own output.
+        client = self.directory / "swagger/api.ts"
+        client.write_text(client.read_text("utf-8").replace("// @ts-nocheck", ""), "utf-8")
+        options = "--noEmit --strict --target es2022 --module esnext --moduleResolution bundler"
+        self.check("node_modules/.bin/tsc", *options.split(), *programs)
