@@ -2,6 +2,8 @@
 /*
  * conf.c: finds and parses configuration files, using inih.
  */
+#include "config.h"
+
 #include "base/conf.h"
 
 #include <ctype.h>

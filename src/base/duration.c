@@ -2,6 +2,8 @@
 /*
  * duration.c: parses and formats durations.
  */
+#include "config.h"
+
 #include "base/duration.h"
 
 #include <inttypes.h>

@@ -2,6 +2,8 @@
 /*
  * notify.c: the sd_notify(3) protocol, implemented without libsystemd.
  */
+#include "config.h"
+
 #include "base/notify.h"
 
 #include <errno.h>

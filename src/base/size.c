@@ -2,6 +2,8 @@
 /*
  * size.c: parses and formats sizes in bytes.
  */
+#include "config.h"
+
 #include "base/size.h"
 
 #include <inttypes.h>

@@ -2,6 +2,8 @@
 /*
  * channel.c: length-prefixed frames over a stream socket.
  */
+#include "config.h"
+
 #include "io/channel.h"
 
 #include <errno.h>

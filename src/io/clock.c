@@ -2,6 +2,8 @@
 /*
  * clock.c: the monotonic clock and the wall clock.
  */
+#include "config.h"
+
 #include "io/clock.h"
 
 #include <time.h>

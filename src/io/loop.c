@@ -2,6 +2,8 @@
 /*
  * loop.c: a thin wrapper around libevent's event loop.
  */
+#include "config.h"
+
 #include "io/loop.h"
 
 #include <errno.h>

@@ -2,6 +2,8 @@
 /*
  * poller.c: drives a component with a descriptor and a timeout from the event loop.
  */
+#include "config.h"
+
 #include "io/poller.h"
 
 #include <event2/event.h>

@@ -2,6 +2,8 @@
 /*
  * random.c: random numbers and strings from getrandom(2).
  */
+#include "config.h"
+
 #include "io/random.h"
 
 #include <errno.h>

@@ -2,6 +2,8 @@
 /*
  * timer.c: one-shot relative timers, implemented with libevent.
  */
+#include "config.h"
+
 #include "io/timer.h"
 
 #include <event2/event.h>

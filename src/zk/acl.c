@@ -2,6 +2,8 @@
 /*
  * acl.c: the table of rights, access key ids, and the ACLs of new znodes.
  */
+#include "config.h"
+
 #include "zk/acl.h"
 
 #include <nettle/base64.h>

@@ -5,6 +5,8 @@
  * The first round connects to every address of every server and selects, per server, the first address that accepted.
  * The second round opens one connection per command to that address. The connections of a round run in parallel.
  */
+#include "config.h"
+
 #include "zk/four_letter.h"
 
 #include <arpa/inet.h>

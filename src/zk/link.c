@@ -2,6 +2,8 @@
 /*
  * link.c: translates between the requests and events of the core and a ZooKeeper handle.
  */
+#include "config.h"
+
 #include "zk/link.h"
 
 #include <stdlib.h>

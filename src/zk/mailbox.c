@@ -2,6 +2,8 @@
 /*
  * mailbox.c: a message queue from other threads to the event loop, signaled through an eventfd.
  */
+#include "config.h"
+
 #include "zk/mailbox.h"
 
 #include <pthread.h>

@@ -2,6 +2,8 @@
 /*
  * outage.c: decides when a ZooKeeper outage is logged.
  */
+#include "config.h"
+
 #include "zk/outage.h"
 
 #include <stdio.h>

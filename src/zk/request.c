@@ -2,6 +2,8 @@
 /*
  * request.c: validates, measures and copies raw requests.
  */
+#include "config.h"
+
 #include "zk/request.h"
 
 #include <stdlib.h>

@@ -2,6 +2,8 @@
 /*
  * resolve.c: resolves the host names of ZooKeeper servers to numeric addresses.
  */
+#include "config.h"
+
 #include "zk/resolve.h"
 
 #include <assert.h>

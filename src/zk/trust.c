@@ -2,6 +2,8 @@
 /*
  * trust.c: seals ACLs, and classifies trees and znodes by their ACLs.
  */
+#include "config.h"
+
 #include "zk/trust.h"
 
 #include <assert.h>

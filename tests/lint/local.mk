@@ -20,6 +20,7 @@ EXTRA_DIST += \
 	%D%/analyze \
 	%D%/calls \
 	%D%/clocks \
+	%D%/config \
 	%D%/core.allowed \
 	%D%/cppcheck.h \
 	%D%/cppcheck.supp \

@@ -2,6 +2,8 @@
 /*
  * number.c: formats numbers with thousands separators.
  */
+#include "config.h"
+
 #include "cli/common/number.h"
 
 #include <inttypes.h>

@@ -2,6 +2,8 @@
 /*
  * checks.c: all checks of cluster.doctor, in the order of their findings.
  */
+#include "config.h"
+
 #include "lib/diagnosis/finding.h"
 
 enum needs {

@@ -2,6 +2,8 @@
 /*
  * facts.c: parses the responses to four-letter words. A value that is not well-formed remains UNKNOWN.
  */
+#include "config.h"
+
 #include "lib/diagnosis/facts.h"
 
 #include <stdio.h>

@@ -2,6 +2,8 @@
 /*
  * loop.c: zkq_dispatch(), and the routing of events from the link.
  */
+#include "config.h"
+
 #include "lib/handle/loop.h"
 
 #include <sys/param.h>

@@ -2,6 +2,8 @@
 /*
  * snapshot.c: drives an observer to read the cluster state.
  */
+#include "config.h"
+
 #include "lib/handle/snapshot.h"
 
 #include <assert.h>

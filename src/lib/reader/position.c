@@ -2,6 +2,8 @@
 /*
  * position.c: computes the position of a waiting task among its competitors.
  */
+#include "config.h"
+
 #include "lib/reader/position.h"
 
 #include <string.h>

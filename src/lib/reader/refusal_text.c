@@ -2,6 +2,8 @@
 /*
  * refusal_text.c: the messages that explain why workers refuse a task.
  */
+#include "config.h"
+
 #include "lib/reader/refusal_text.h"
 
 #include <string.h>

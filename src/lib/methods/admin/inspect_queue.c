@@ -6,6 +6,8 @@
  * while its data version is 0, so a repair closes it by writing its data again. Each segment has a znode in tasks/, one
  * for retry records and one for results; the last gets a stamp for retention when the segment is deleted.
  */
+#include "config.h"
+
 #include <string.h>
 
 #include "lib/methods/admin/violation.h"

@@ -6,6 +6,8 @@
  * its kind requires. A check only adds a finding, with the operations that would repair it; fsck.c sends those.
  * The records of schedules are left to zkq doctor.
  */
+#include "config.h"
+
 #include <string.h>
 
 #include "codec/wire.h"

@@ -2,6 +2,8 @@
 /*
  * invariants.c: checks the invariants that span several znodes, and runs all other checks.
  */
+#include "config.h"
+
 #include "lib/methods/admin/invariants.h"
 
 #include <stdlib.h>

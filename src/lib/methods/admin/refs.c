@@ -4,6 +4,8 @@
  *
  * The order is by queue, segment, token and kind, so all znodes about one task are adjacent.
  */
+#include "config.h"
+
 #include "lib/methods/admin/refs.h"
 
 #include <inttypes.h>

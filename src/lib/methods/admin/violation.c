@@ -2,6 +2,8 @@
 /*
  * violation.c: the table of violations, and helpers that record findings and their repairs.
  */
+#include "config.h"
+
 #include "lib/methods/admin/violation.h"
 
 #include <assert.h>

@@ -2,6 +2,8 @@
 /*
  * setting.c: creates, replaces and deletes the znodes of limits and drains.
  */
+#include "config.h"
+
 #include "lib/methods/cluster/setting.h"
 
 #include <assert.h>

@@ -2,6 +2,8 @@
 /*
  * zones.c: reads time zones from the system's zoneinfo database.
  */
+#include "config.h"
+
 #include "lib/methods/schedule/zones.h"
 
 #include <errno.h>

@@ -2,6 +2,8 @@
 /*
  * container.c: builds the command line that runs a task in a container; see container.h.
  */
+#include "config.h"
+
 #include "workerd/root/runner/attempt/container.h"
 
 #include <string.h>
