@@ -285,6 +285,7 @@ START_TEST(rejects_invalid_requests)
 	ck_assert_int_eq(get("/log/default./../logs/1/stdout", valid_token, NULL, 0), 404);
 	ck_assert_int_eq(get("/log/other.4.abcdefghijkl/1/stdout", valid_token, NULL, 0), 401);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secret", NULL, 0), 401);
+	ck_assert_int_eq(get("//x/log/" ID "/1/stdout", valid_token, NULL, 0), 400);
 	ck_assert_int_eq(get("/log/" ID "%00/1/stdout", valid_token, NULL, 0), 400);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=-1", valid_token, NULL, 0), 400);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout?from=99999999999999999999", valid_token, NULL, 0), 400);

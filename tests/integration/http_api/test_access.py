@@ -301,6 +301,7 @@ class Limits(unittest.TestCase):
                 (head + b"Content-Length: -1\r\n\r\n", 400),
                 (head.replace(b"POST", b"TRACE") + b"\r\n", 405),
                 (head.replace(b".list", b"%00") + b"\r\n", 400),
+                (head.replace(b"/v1", b"//x/v1") + b"\r\n", 400),
                 (head.replace(b".list", b"%ff") + b"\r\n", 404),
                 (head + b"Content-Length: 70000\r\n\r\n" + b" " * 70000, 413),
                 (chunked + b"\r\n20000\r\n", 413),

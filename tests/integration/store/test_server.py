@@ -170,6 +170,7 @@ class Server(unittest.TestCase):
                 (400, "GET", path, b"", "Content-Length: 1\r\n"),
                 (400, "GET", "/in/default/../../id"),
                 (400, "GET", path + "%00"),
+                (400, "GET", "//x" + path),
                 (400, "GET", "/in/"),
                 (400, "DELETE", path),
             ):
