@@ -2,6 +2,7 @@
 /* Scenarios of submission: rolling segments, lost replies and the inbox. */
 #include "story.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static struct cluster_conf conf;
@@ -50,6 +51,70 @@ START_TEST(two_submitters_roll_at_once)
 	for (uint64_t serial = 1; serial <= 40; serial++)
 		ck_assert_str_eq(user_knows(story_actor(story, (serial - 1) / 2 % 2 ? "s2" : "s1"), serial), "done");
 	story_end(story);
+}
+END_TEST
+
+struct submit_mishap {
+	enum mishap_kind kind;
+	int countdown; /* the number of submit transactions before the one that it hits */
+};
+
+static void
+hit_one_submit(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	struct submit_mishap *planned = context;
+
+	(void)actor;
+	if (request->kind == REQ_MULTI && strcmp(request->name, "submit") == 0 && planned->countdown-- == 0)
+		mishap->kind = planned->kind;
+}
+
+/* Returns the number of tasks that s1 has created, after checking that their serial numbers ascend. */
+static int
+count_ordered_tasks(const struct story *story)
+{
+	int count = 0;
+
+	for (int i = 0; i < story_lines(story); i++) {
+		const char *line = story_line(story, i);
+
+		if (!strstr(line, "s1: "))
+			continue;
+		for (const char *at = strstr(line, "+task t"); at; at = strstr(at + 1, "+task t"))
+			ck_assert_int_eq(atoi(at + strlen("+task t")), ++count);
+	}
+	return count;
+}
+
+/*
+ * Any of the transactions of a long submission is dropped, or loses its connection. The tasks are stored in order.
+ * _i: 0 = they have a znode each, 1 = they are in batches.
+ */
+START_TEST(failed_submit_is_not_overtaken)
+{
+	static const enum mishap_kind kinds[] = { MISHAP_NOTSENT, MISHAP_CUT_BEFORE, MISHAP_CUT_AFTER,
+		MISHAP_EXPIRED_BEFORE };
+	const int count = 2 * MULTI_TASKS_MAX + 2;
+
+	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
+		for (int earlier = 0; earlier < 2; earlier++) {
+			struct submit_mishap planned = { kinds[k], earlier };
+
+			story_conf(&conf);
+			struct story *story = story_begin(&conf);
+			struct actor *s1 = story_actor(story, "s1");
+
+			user_submit_held(s1, 1, false); /* registers the class */
+			story_run_ms(story, 1000);
+			story_cluster(story)->on_request = hit_one_submit;
+			story_cluster(story)->request_context = &planned;
+			user_submit_held(s1, count, _i);
+			story_run_ms(story, 30000);
+			ck_assert_int_lt(planned.countdown, 0);
+			ck_assert_int_eq(count_ordered_tasks(story), 1 + count);
+			story_leave(story);
+		}
+	}
 }
 END_TEST
 
@@ -389,6 +454,7 @@ story_submit(void)
 	tcase_add_test(tcase, burst_does_not_remove_older_history);
 	tcase_add_test(tcase, labels_are_removed_with_their_results);
 	tcase_add_test(tcase, two_submitters_roll_at_once);
+	tcase_add_loop_test(tcase, failed_submit_is_not_overtaken, 0, 2);
 	tcase_add_test(tcase, submit_reply_lost);
 	tcase_add_test(tcase, submit_request_lost);
 	tcase_add_test(tcase, submit_reply_lost_until_retention_has_removed_the_result);

@@ -355,7 +355,9 @@ START_TEST(batches)
 
 	want_end(); /* two in flight, no more */
 	ck_assert_int_eq(multi.op_count, 2 + 1 + 250);
-	ck_assert_int_eq(second.op_count, 2 + 1 + 250);
+	ck_assert_int_eq(second.op_count, 3 + 1 + 250);
+	ck_assert_int_eq(second.ops[1].kind, OP_CHECK);
+	ck_assert_str_eq(second.ops[1].node.batch, multi.ops[2].node.batch);
 	ck_assert_int_eq(multi.ops[2].node.kind, NODE_BATCH);
 	ck_assert_int_eq(multi.ops[2].record->kind, REC_BATCH);
 	ck_assert_int_eq(multi.ops[2].record->batch.count, 250);
@@ -370,7 +372,7 @@ START_TEST(batches)
 	for (int i = 0; i < 250; i++)
 		want_answer(ANSWER_SUBMITTED, 10, i);
 	multi = want(REQ_MULTI, 0);
-	ck_assert_int_eq(multi.op_count, 2 + 1 + 100);
+	ck_assert_int_eq(multi.op_count, 3 + 1 + 100);
 	want_end();
 }
 END_TEST
@@ -609,7 +611,7 @@ END_TEST
 /* The segment was closed while two groups were in flight. Both are sent again, in order. */
 START_TEST(segment_closed_in_flight)
 {
-	struct zk_request a = first_multi(500, false), b = want(REQ_MULTI, 0);
+	struct zk_request a = first_multi(500, true), b = want(REQ_MULTI, 0);
 	struct op check = b.ops[0]; /* the plan is gone when it is refused */
 
 	keep_token(&b);
@@ -823,7 +825,7 @@ END_TEST
 /* While an outcome in the old segment is unknown, no task is sent to another segment. */
 START_TEST(unknown_keeps_order)
 {
-	struct zk_request a = first_multi(500, false), b = want(REQ_MULTI, 0);
+	struct zk_request a = first_multi(500, true), b = want(REQ_MULTI, 0);
 
 	simple(EV_DISCONNECTED);
 	answer_rc(&a, RC_UNKNOWN);
@@ -834,10 +836,7 @@ START_TEST(unknown_keeps_order)
 	want_end();
 	call_submit(11, 1, false);
 	read_key_again(4);
-	struct zk_request c = want(REQ_MULTI, 0); /* to the same segment: allowed */
-	ck_assert_uint_eq(c.ops[0].node.seg, 4);
-	fail_op(&c, 0, RC_BADVERSION);
-	want_end();
+	want_end(); /* the new task would overtake those that have to be sent again */
 }
 END_TEST
 

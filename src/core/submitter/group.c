@@ -305,13 +305,42 @@ add_job_step(struct plan *plan, struct zk_request *multi, const struct group *gr
 	}
 }
 
+/*
+ * Finds the name of a batch or block that only this group creates, whose existence therefore proves that the group is
+ * stored. Returns false if there is none. The znodes of tasks cannot serve, because the server chooses their names.
+ */
+static bool
+find_own_batch(const struct group *group, char name[TOKEN_MAX + 1])
+{
+	const struct job_step *step = &group->items[0]->job;
+
+	if (step->kind == JOB_PART && step->part->block_count > 0)
+		token_of_member(step->token, step->part->blocks[0].first, name);
+	else if (group->batch_count > 0)
+		strcpy(name, group->batches[0].token);
+	else
+		return false;
+	return true;
+}
+
+bool
+group_can_be_followed(const struct group *group)
+{
+	char name[TOKEN_MAX + 1];
+
+	return group->state == GROUP_SENT && group->seg == group->queue->tail && find_own_batch(group, name);
+}
+
 static void
-add_submit(struct plan *plan, struct zk_request *multi, const struct group *group)
+add_submit(struct plan *plan, struct zk_request *multi, const struct group *group, const struct group *previous)
 {
 	const char *queue = group->queue->name;
 	const struct item *first = group->items[0];
+	char previous_batch[TOKEN_MAX + 1];
 
 	add_check(plan, multi, node_of_segment(NODE_SEGMENT, queue, group->seg), 0);
+	if (previous && find_own_batch(previous, previous_batch))
+		add_check(plan, multi, node_batch(queue, previous->seg, previous_batch), ANY_VERSION);
 	for (int i = 0; i < group->class_count; i++) {
 		multi->item = i;
 		add_check(plan, multi, node_of_hash(NODE_CLASS, queue, group->classes[i].hash), 0);
@@ -341,8 +370,9 @@ read_key(struct submitter *s, struct group *group, struct node node, struct plan
 }
 
 void
-group_send(struct submitter *s, struct group *group, struct plan *plan)
+group_send(struct submitter *s, struct group *group, const struct group *previous, struct plan *plan)
 {
+	assert(!previous || group_can_be_followed(previous));
 	assert(group->state == GROUP_WAITING && group->queue->state == TAIL_KNOWN);
 	assert(s->connected && group->item_count > 0);
 	if (group->no_key_room) {
@@ -363,7 +393,7 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 		rng_token(&s->rng, group->items[0]->token, TOKEN_LEN);
 	struct zk_request *multi = plan_multi(plan, "submit", TAG_SUBMIT, group->series);
 	multi->signing_key = group->queue->signing_key;
-	add_submit(plan, multi, group);
+	add_submit(plan, multi, group, previous);
 }
 
 /* ---- prerequisites: a class, or the parent znode of an idempotency key or a job ---- */
@@ -511,6 +541,8 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 	} else if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_NONODE)) {
 		group_set_state(s, group, GROUP_WAITING);
 		submit_queue_invalidate(group->queue);
+	} else if (reply->refused.op == OP_CHECK && reply->refused.node == NODE_BATCH) {
+		group_set_state(s, group, GROUP_WAITING); /* the previous group must be stored first */
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_BADVERSION)) {
 		handle_class_deleted(s, group, event, plan);
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_NONODE)) {

@@ -4,7 +4,7 @@
  *
  *      WAITING ──send──▶ SENT ──ok──▶ answered, freed
  *         ▲ ▲              ├─ class or parent znode missing ──▶ CLASS, KEY ──created──▶ WAITING
- *         │ └──────────────┤ segment closed
+ *         │ └──────────────┤ segment closed, or previous group not stored
  *         │                └─ outcome unknown ──▶ UNKNOWN (outcome.c) ──found──▶ answered
  *         └──────── certainly not applied ──────────┘               └──cannot be known──▶ answered UNKNOWN
  */
@@ -59,8 +59,13 @@ struct group {
 struct group *group_form(struct submitter *s, struct submit_queue *queue);
 /* Applies the memory budget to a new group. Returns false if it has refused and freed the group. */
 bool group_admit(struct submitter *s, struct group *group, struct plan *plan);
-/* Sends a group in GROUP_WAITING to the open segment of its queue. */
-void group_send(struct submitter *s, struct group *group, struct plan *plan);
+/* Returns whether the next group of the queue may be sent before the outcome of this one is known. */
+bool group_can_be_followed(const struct group *group);
+/*
+ * Sends a group in GROUP_WAITING to the open segment of its queue. previous is the group before it, for which
+ * group_can_be_followed() must be true, or NULL if there is none. The transaction fails unless previous is stored.
+ */
+void group_send(struct submitter *s, struct group *group, const struct group *previous, struct plan *plan);
 /* Handles a reply to one of the group's current ZooKeeper requests. May free the group. */
 void group_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan);
 /* Changes the group's state and resets group->series, so that late replies to its earlier requests are ignored. */

@@ -2,8 +2,9 @@
 /*
  * submit.c: handles CALL_SUBMIT by forming groups of tasks and sending them.
  *
- * Submission order is preserved: groups are sent in order, and to one segment at a time. A group is sent to the next
- * segment only when the outcome of every group sent to the previous one is known.
+ * Submission order is preserved. Sending the groups in order is not enough for that, because a server can reject one
+ * transaction and commit the next. A group therefore either waits for the outcome of the previous one, or its
+ * transaction checks that the previous one is stored; see "Order of submissions" in PROTOCOL.md.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -90,6 +91,7 @@ static void
 send_groups(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
 	struct group *group = queue->groups;
+	const struct group *previous = NULL;
 
 	assert(queue->state == TAIL_KNOWN);
 	while (s->in_flight < SUBMITS_IN_FLIGHT_MAX) {
@@ -103,9 +105,10 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 			group = formed;
 		}
 		if (group->state == GROUP_WAITING)
-			group_send(s, group, plan);
-		if (group->state < GROUP_SENT || group->seg != queue->tail)
-			return; /* to preserve order, later groups wait for the outcome of this one */
+			group_send(s, group, previous, plan);
+		if (!group_can_be_followed(group))
+			return;
+		previous = group;
 		group = group->next;
 	}
 }
