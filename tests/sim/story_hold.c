@@ -308,6 +308,32 @@ START_TEST(pending_hold_does_not_delay_other_requests)
 }
 END_TEST
 
+/*
+ * A new leader finds a request for SIGKILL and a later cancel. It orders the cancel first, and then the signal, without
+ * waiting for the task to end. The worker never answers, so the task ends when its claim is revoked.
+ */
+START_TEST(pending_cancel_does_not_delay_sigkill)
+{
+	struct story *story = begin_busy(600000);
+	struct actor *s1 = story_actor(story, "s1"), *leader = story_leader(story);
+
+	actor_kill(story_actor(story, "d1"));
+	actor_kill(story_actor(story, "d2"));
+	person_ask(story_cluster(story), id_of(story, 1), "{\"v\":1,\"signal\":9}");
+	story_run_ms(story, 500);
+	user_cancel(s1, 1);
+	story_run_ms(story, 15000);
+	client_silence(actor_client(story_actor(story, "w1")), story_cluster(story)->agenda.now_us + 600 * SECOND_US);
+	actor_start(leader);
+	story_until(story, "leader: +order w1#1 kill");
+	story_until(story, "leader: +order w1#1 signal");
+	story_run_ms(story, 300000);
+	ck_assert_str_eq(user_knows(s1, 1), "cancelled");
+	story_drain(story);
+	story_end(story);
+}
+END_TEST
+
 /* A hold on a running task takes effect when the worker returns the task. */
 START_TEST(held_when_it_is_returned)
 {
@@ -673,6 +699,7 @@ story_hold(void)
 	tcase_add_test(tcase, held_when_claimed);
 	tcase_add_test(tcase, held_while_it_runs);
 	tcase_add_test(tcase, pending_hold_does_not_delay_other_requests);
+	tcase_add_test(tcase, pending_cancel_does_not_delay_sigkill);
 	tcase_add_test(tcase, held_when_it_is_returned);
 	tcase_add_test(tcase, held_while_it_is_being_assigned);
 	tcase_add_test(tcase, held_updated_and_cancelled);

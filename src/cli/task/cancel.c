@@ -4,6 +4,9 @@
  */
 #include "config.h"
 
+#include <signal.h>
+#include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -64,6 +67,12 @@ confirm_cancel(int count, int running)
 	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "no task was %s", signal_name ? "signalled" : "cancelled");
 }
 
+static bool
+is_sigkill(const char *name)
+{
+	return strcasecmp(name, "KILL") == 0 || strcasecmp(name, "SIGKILL") == 0 || atoi(name) == SIGKILL;
+}
+
 static int
 cmd_cancel(int argc, char **argv)
 {
@@ -85,7 +94,7 @@ cmd_cancel(int argc, char **argv)
 
 	/* The confirmation must count only the tasks that would be signalled. */
 	if (signal_name && argc == 0 && selector_has_filter() && !choice.states)
-		choice.states = "running";
+		choice.states = is_sigkill(signal_name) ? "running,stopping" : "running";
 
 	json_t *request = json_object();
 	put_string(request, "signal", signal_name);

@@ -76,6 +76,31 @@ class Cancel(unittest.TestCase):
             self.assertEqual(cluster.result(held)["state"], "done")
             cluster.judge([task, held])
 
+    def test_sigkill_ends_the_kill_grace(self):
+        """A child ignores SIGTERM. So does the main process, except in the task that is selected by its name."""
+        with Cluster() as cluster:
+            ledger = Ledger(cluster.folder)
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 3)
+            cluster.ready(1)
+            child = """sh -c 'trap "" TERM; echo $$ >>"$1"; exec sleep 1000' sh "$1" & wait"""
+            stubborn = "--kill-grace=1h", "sh", "-c", "trap '' TERM; " + child, "sh", ledger.path
+            (task,) = cluster.submit(*stubborn)
+            (job,) = cluster.submit("--array=1-1", *stubborn)
+            (named,) = cluster.submit("--name=named", "--kill-grace=1h", "sh", "-c", child, "sh", ledger.path)
+            cluster.wait(lambda: len(ledger.lines()) == 3, 60, "the tasks run")
+            self.assertEqual(cluster.zkq("cancel", "--no-wait", task, job, named).returncode, 0)
+            cluster.wait(lambda: cluster.daemons[1].log().count("stopping it") == 3, 60, "the tasks are being stopped")
+
+            done = cluster.zkq("cancel", "--signal=USR1", task)
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertIn("send the signal KILL", done.stderr)
+            for selector, ended in (task, task), (job, job), ("--name=named", named):
+                done = cluster.zkq("cancel", "--timeout=60s", "--signal=KILL", selector)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertEqual(cluster.result(ended)["state"], "cancelled")
+            self.assertEqual([pid for (pid,) in ledger.lines() if running(int(pid))], [])
+
     @stories.sanitized
     @stories.short
     def test_update_changes_order_and_time_limit(self):

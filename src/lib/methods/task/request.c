@@ -11,6 +11,7 @@
  */
 #include "config.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,17 @@ static const struct request_kind kind_signal = {
 	.wait = WAIT_DELETED,
 	.scope = SELECT_LIVE,
 	.states = { "running" },
+	.applied = "signal passed to its worker",
+	.pending = "requested; not sent yet",
+	.no_dispatcher = "requested; sent when a dispatcher is back, if the task is still running",
+};
+
+/* SIGKILL also ends the kill grace of a task that has been cancelled. */
+static const struct request_kind kind_kill = {
+	.member = "signalled",
+	.wait = WAIT_DELETED,
+	.scope = SELECT_LIVE,
+	.states = { "running", "stopping" },
 	.applied = "signal passed to its worker",
 	.pending = "requested; not sent yet",
 	.no_dispatcher = "requested; sent when a dispatcher is back, if the task is still running",
@@ -152,10 +164,13 @@ check_cancel(struct change *change, struct target *target, json_t *task)
 static void
 check_running(struct change *change, struct target *target, json_t *task)
 {
-	if (!has_string(task, "state", "running") || has_string(task, "reason", "NotStarted") ||
-	    has_string(task, "reason", "WorkerLost"))
+	if (!has_any(task, "state", "running stopping") || has_any(task, "reason", "NotStarted WorkerLost"))
 		change_finish(change, target,
 		    verdict_of_conflict("NotRunning", "not signalled: it is not running; see 'zkq explain'"));
+	else if (has_string(task, "state", "stopping") && change->wanted.signal != SIGKILL)
+		change_finish(change, target,
+		    verdict_of_conflict("NotRunning",
+			"not signalled: it is being cancelled; to end it at once, send the signal KILL"));
 	else if (get_bool(change->call->request, "dry_run"))
 		change_finish(change, target,
 		    (struct task_verdict){ .message = "would be signalled", .task = json_incref(task) });
@@ -474,10 +489,11 @@ cancel_tasks(struct zkq_call *call, const json_t *request)
 static int
 signal_tasks(struct zkq_call *call, const json_t *request)
 {
-	struct change change = new_change(call, &kind_signal);
+	const int number = signal_parse(get_string(request, "signal"));
+	struct change change = new_change(call, number == SIGKILL ? &kind_kill : &kind_signal);
 
 	change.members = true;
-	change.wanted.signal = signal_parse(get_string(request, "signal"));
+	change.wanted.signal = number;
 	return run_change(&change, NULL, check_running);
 }
 

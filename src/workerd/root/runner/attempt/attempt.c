@@ -84,8 +84,8 @@ find_strays(const struct attempt *attempt, enum stray_scope scope)
 
 /* ---- the warning signal ---- */
 
-void
-attempt_send_signal(struct attempt *attempt, int number)
+static void
+signal_main(struct attempt *attempt, int number)
 {
 	/* Only the main process gets the signal: its children may not handle it, and would die. */
 	if (!attempt_state_has_main(&attempt->state))
@@ -106,7 +106,7 @@ send_warning(struct attempt *attempt)
 {
 	assert(may_warn(attempt));
 	attempt->warning.sent = true;
-	attempt_send_signal(attempt, attempt->spec.warn_signal);
+	signal_main(attempt, attempt->spec.warn_signal);
 }
 
 /* Returns the time until the warning is due, or INT64_MAX. */
@@ -221,7 +221,7 @@ terminate_processes(struct attempt *attempt, int64_t grace_ms)
 	 * end the helpers that provide the container's file system during the grace period.
 	 */
 	if (attempt->spec.image && attempt_state_has_main(&attempt->state)) {
-		attempt_send_signal(attempt, SIGTERM);
+		signal_main(attempt, SIGTERM);
 		return;
 	}
 	struct termination_conf conf = {
@@ -678,6 +678,16 @@ attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason rea
 	default:
 		assert(action == ACTION_NONE);
 	}
+}
+
+void
+attempt_send_signal(struct attempt *attempt, int number)
+{
+	/* Without the main process, the others would still get the rest of the kill grace. */
+	if (number == SIGKILL && attempt->state.stop != STOP_NONE && attempt_state_has_processes(&attempt->state))
+		kill_processes(attempt, STOP_KILLED);
+	else
+		signal_main(attempt, number);
 }
 
 static void

@@ -185,7 +185,10 @@ void attempt_warn_of_drain(struct attempt *attempt, int64_t left_ms);
  * follows when outcome.limit shows whether the watchdog has accepted the change.
  */
 void attempt_set_limit(struct attempt *attempt, int64_t time_limit_ms);
-/* Sends a signal to the main process, and logs a failure. */
+/*
+ * Sends a user's signal to the main process, and logs a failure. If the attempt is being stopped, SIGKILL goes to all
+ * of its processes.
+ */
 void attempt_send_signal(struct attempt *attempt, int number);
 /*
  * Kills a started attempt that is no longer allowed to run, and logs the reason why. The attempt ends as lost with
