@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -86,6 +87,44 @@ class StoreWorker(TeamCase):
             for command in "sha256sum", "sha256sum /dev/stdin":
                 self.expect_data(self.submit_input({**entry, "as": "stdin"}, command=command), data)
             self.assertEqual(self.worker.log().count("stager: downloading"), 6)
+
+    def count_stager_reads(self):
+        text = pathlib.Path("/proc/%d/io" % self.worker.helper_pid(b"zkq-stager")).read_text()
+        return int(re.search(r"rchar: (\d+)", text)[1])
+
+    @stories.sanitized
+    def test_member_reads_only_its_file(self):
+        """Consecutive members need different pieces, and there are more pieces than the stager keeps in memory."""
+        piece_count, files_per_piece, file_bytes = 20, 2, 20000
+        generator, lines, expected = random.Random(1), [], {}
+        with Cluster() as cluster:
+            self.start_daemons(cluster)
+            pieces = [generator.randbytes(MIB // 2) for _ in range(piece_count)]
+            for offset in range(0, files_per_piece * file_bytes, file_bytes):
+                for piece in pieces:
+                    name = "f%02d" % len(expected)
+                    expected[name] = piece[offset : offset + file_bytes]
+                    extent = "%s:%d:%d" % (sha256(piece), offset, file_bytes)
+                    lines.append("f m 644 0.0 %d %s - %s %s\n" % (file_bytes, sha256(expected[name]), name, extent))
+            root = ("zkq-tree 1\n" + "".join(lines)).encode()
+            for piece in *pieces, root:
+                cluster.objects.write(self.object_name(piece), piece)
+            entry = {"name": "data", "as": "archive", "size": len(expected) * file_bytes, "sha256": sha256(root)}
+
+            def run_members():
+                tasks = [{"argv": ["sha256sum", name], "inputs": [entry], "send_each": [name]} for name in expected]
+                for task, data in zip(cluster.submit_many(tasks), expected.values()):
+                    self.expect_data([task], data)
+
+            run_members()
+            before = self.count_stager_reads()
+            run_members()
+            self.assertLess(self.count_stager_reads() - before, 2 * entry["size"])
+
+            for cached in glob.glob(self.worker.state_dir + "/cache/*"):
+                pathlib.Path(cached).write_bytes(bytes(os.path.getsize(cached)))
+            run_members()
+            self.assertIn("is incomplete or damaged; downloading it again", self.worker.log())
 
     @stories.sanitized
     def test_bad_input_fails_before_the_command(self):
