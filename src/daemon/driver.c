@@ -66,6 +66,19 @@ execute_effect(struct driver *driver, const struct effect *effect)
 	}
 }
 
+/* The core reports such errors only as "refused", and repeats the request, so a repeated error is not logged. */
+static void
+log_rejection(struct driver *driver)
+{
+	const struct zk_rejection rejection = zk_last_rejection(link_zk(driver->link));
+
+	if (rejection.code == driver->logged_rejection)
+		return;
+	driver->logged_rejection = rejection.code;
+	log_error("ZooKeeper refused a request: %s (error %d); see \"Preparing ZooKeeper\" in zkq-install(7)",
+	    rejection.text, rejection.code);
+}
+
 void
 driver_step(struct driver *driver, struct core_event *event)
 {
@@ -73,6 +86,8 @@ driver_step(struct driver *driver, struct core_event *event)
 		return;
 	event->now_ms = clock_boot_ms();
 	event->wall_ms = clock_wall_ms();
+	if (event->kind == EV_REPLY && event->reply.rc == RC_OTHER)
+		log_rejection(driver);
 	if (event->kind == EV_REPLY && multi_outcome(&event->reply) == MULTI_REFUSED)
 		log_debug("transaction %s: refused: %s", event->reply.name, rc_word(event->reply.rc));
 	plan_reset(&driver->plan);

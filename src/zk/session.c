@@ -150,6 +150,14 @@ post_message(struct session *session, struct post *post)
 }
 
 static void
+set_outcome(struct flight *flight, int code)
+{
+	flight->rc = rc_of(code);
+	if (flight->rc == RC_OTHER)
+		flight->rejection = (struct zk_rejection){ code, zerror(code) };
+}
+
+static void
 complete_flight(struct flight *flight)
 {
 	post_message(flight->session, &flight->post);
@@ -184,7 +192,7 @@ on_data(int code, const char *value, int len, const struct Stat *stat, const voi
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	flight->needs_sasl = code == ZSESSIONCLOSEDREQUIRESASLAUTH;
 	if (flight->rc == RC_OK) {
 		copy_stat(flight, stat);
@@ -202,7 +210,7 @@ on_stat(int code, const struct Stat *stat, const void *data)
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	if (code == ZOK)
 		copy_stat(flight, stat);
 	complete_flight(flight);
@@ -233,7 +241,7 @@ on_children(int code, const struct String_vector *strings, const struct Stat *st
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	if (code == ZOK) {
 		copy_stat(flight, stat);
 		copy_children(flight, strings);
@@ -267,7 +275,7 @@ on_acl(int code, struct ACL_vector *acl, struct Stat *stat, const void *data)
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	if (code == ZOK) {
 		copy_stat(flight, stat);
 		copy_acl(flight, acl);
@@ -280,7 +288,7 @@ on_done(int code, const void *data)
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	complete_flight(flight);
 }
 
@@ -290,7 +298,7 @@ on_sync(int code, const char *value, const void *data)
 	struct flight *flight = flight_of(data);
 
 	(void)value;
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	complete_flight(flight);
 }
 
@@ -310,7 +318,7 @@ on_multi(int code, const void *data)
 {
 	struct flight *flight = flight_of(data);
 
-	flight->rc = rc_of(code);
+	set_outcome(flight, code);
 	flight->failed_op = -1;
 	if (code == ZOK)
 		copy_stat(flight, set_stat(flight));

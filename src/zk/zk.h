@@ -151,6 +151,15 @@ enum tree_trust zk_trust(const struct zk *zk);
  * classification; otherwise returns TREE_UNCHECKED. The handle keeps checking, so the owner can either wait or give up.
  */
 enum tree_trust zk_refusal(const struct zk *zk);
+
+/* An error of ZooKeeper that zkq treats only as RC_OTHER. */
+struct zk_rejection {
+	int code;         /* 0 = none */
+	const char *text; /* static; from the client library */
+};
+
+/* Returns the error of the latest reply with RC_OTHER. */
+struct zk_rejection zk_last_rejection(const struct zk *zk);
 /* Replaces zk_conf.accept, and checks the root again. ZK_ACCEPT_ANY fails all queued requests with RC_NOTSENT. */
 void zk_set_accept(struct zk *zk, enum zk_accept accept);
 /*

@@ -322,6 +322,8 @@ START_TEST(every_error_code)
 			ck_assert_ptr_eq((struct flight *)mailbox_take(box), flight);
 			ck_assert_msg(flight->rc == rc, "%d to request %d: %s, not %s", code, kind, rc_word(flight->rc),
 			    rc_word(rc));
+			ck_assert_int_eq(flight->rejection.code, rc == RC_OTHER ? code : 0);
+			ck_assert(!flight->rejection.code || flight->rejection.text);
 			ck_assert(code == ZOK ||
 			    (!flight->data && !flight->children && !flight->acl && flight->stat.version == 0));
 			if (requests[kind].kind == REQ_MULTI)

@@ -258,3 +258,11 @@ class Doctor(unittest.TestCase):
             self.assertEqual(len(found(items, "error", "session")), 1)
             cluster.ensemble.resume_server(paused)
             cluster.wait(lambda: cluster.zkq("ping").returncode == 0, 30, "they serve again")
+
+    def test_daemon_logs_an_unknown_error(self):
+        """Only a server with a quorum has local sessions, in which it refuses ephemeral znodes."""
+        cluster = Cluster(restorable=True)
+        cluster.ensemble.servers[0].settings.append("localSessionsEnabled=true")
+        with cluster:
+            dispatcher = cluster.dispatcher("d1")
+            cluster.wait(lambda: "ephemeral node on a local session" in dispatcher.log(), 60, "the cause is logged")
