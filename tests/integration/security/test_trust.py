@@ -48,6 +48,13 @@ class Trust(unittest.TestCase):
             client.stop()
             client.close()
 
+    def test_other_digest_algorithm_is_named(self):
+        settings = ["-Dzookeeper.DigestAuthenticationProvider.digestAlg=SHA-256"]
+        with Cluster(own_server=True, java_options=settings) as cluster:
+            cluster.environment["ZKQ_AUTH"] = "digest:" + KEY
+            for command in "init", "secure":
+                self.assertIn("hash passwords with SHA-1", self.zkq(cluster, "admin", command, code=78))
+
     def test_tree_of_another_client(self):
         with Cluster() as cluster:
             cluster.environment["ZKQ_AUTH"] = "digest:" + KEY

@@ -313,15 +313,30 @@ key_root_examine(struct sweep *sweep)
 	return error;
 }
 
-int
-key_root_close(struct sweep *sweep)
+/*
+ * Returns the error of a write to the root, with a better message if it was denied although the root lists our key. zkq
+ * computes the ids in ACLs with SHA-1, so servers with another algorithm do that.
+ */
+static int
+explain_denial(struct sweep *sweep, int error)
+{
+	struct record record;
+
+	if (error != ZKQ_ENOAUTH || key_root_read(sweep, &record) != ZKQ_OK)
+		return error;
+	for (int i = 0; i < record.root.key_count; i++)
+		if (acl_find_key(sweep->handle->auth, record.root.keys[i]))
+			return call_fail(sweep->call, ZKQ_ECONFIG,
+			    "ZooKeeper rejects the access key, although the tree at %s lists it; check that the "
+			    "servers hash passwords with SHA-1 (DigestAuthenticationProvider.digestAlg)",
+			    sweep->handle->relative_root);
+	return error;
+}
+
+static int
+close_root(struct sweep *sweep)
 {
 	int error;
-
-	if (sweep->dry_run)
-		return ZKQ_OK;
-	if (sweep->change.name)
-		return key_root_write(sweep, false);
 
 	/*
 	 * Mark the root record as "closing" before sealing it, or the tree would count as closed before all ACLs are
@@ -337,6 +352,16 @@ key_root_close(struct sweep *sweep)
 	if (error != ZKQ_OK)
 		return error;
 	return key_root_write(sweep, sweep->adopt);
+}
+
+int
+key_root_close(struct sweep *sweep)
+{
+	if (sweep->dry_run)
+		return ZKQ_OK;
+	if (sweep->change.name)
+		return key_root_write(sweep, false);
+	return explain_denial(sweep, close_root(sweep));
 }
 
 /* ---- a new tree ---- */
@@ -401,7 +426,7 @@ key_root_make_tree(struct sweep *sweep)
 	if (error == ZKQ_OK)
 		error = key_root_write(sweep, false);
 	if (error != ZKQ_OK)
-		return error;
+		return explain_denial(sweep, error);
 	error = queue_create(sweep->call, "default");
 	return error == ZKQ_EEXIST ? ZKQ_OK : error; /* created by a dispatcher that was waiting for the tree */
 }
