@@ -85,6 +85,7 @@ START_TEST(tasks_that_do_not_start)
 	ck_assert_str_eq(examine("leader", "code"), "NoStandby");
 	submit_one();
 	ck_assert_str_eq(examine("leader", "code values.tasks"), "LeaderStalled:1");
+	ck_assert_ptr_nonnull(strstr(examine("leader", "next"), "delete " LEADER));
 	ck_assert_str_eq(examine("problems", "code values.count"), "NoMatch:1");
 }
 END_TEST

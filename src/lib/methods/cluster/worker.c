@@ -389,6 +389,7 @@ describe_candidate(const struct zk_reply *reply, bool is_leader)
 
 	put_string(item, "name", record.name ? record.name : reply->node.text);
 	put_bool(item, "is_leader", is_leader);
+	put_string(item, "candidate", reply->node.text);
 	put_string(item, "host", record.host);
 	put_string(item, "http", record.http);
 	put_string(item, "console_url", record.console_url);
