@@ -138,7 +138,7 @@ function details(task, job, stage) {
 				[
 					S.slots(cpus),
 					mem && bytes(mem),
-					...Object.entries(resources).map(pair => pair.join('=')),
+					...Object.entries(resources).map(([name, all]) => `${name}=${name === 'mem' ? bytes(all) : all}`),
 					code(where),
 				],
 				', ',

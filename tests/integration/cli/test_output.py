@@ -1614,15 +1614,15 @@ def showing():
         "On loss   hold\n",
     )
     payload = (
-        '{"argv":["x"],"cpus":2,"resources":{"gpu":1},"where":"ssd","not_on":["w1"],"spread":{"zone":2},'
-        '"group":"g","limits":{"db":3},'
+        '{"argv":["x"],"cpus":2,"resources":{"gpu":1,"mem":524288000},"where":"ssd","not_on":["w1"],'
+        '"spread":{"zone":2},"group":"g","limits":{"db":3},'
         '"policy":"pack","near":"/eu","affinity":"k","preemptible":true,"nice":5,"umask":"027"}'
     )
     expect(
         "show: needs",
         run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload)),
         0,
-        out_has="CPUs      2\nRequires  gpu=1\nWhere     ssd\nNever on  w1\nSpread    zone=2\nGroup     g\n"
+        out_has="CPUs      2\nRequires  gpu=1, mem=500 MiB\nWhere     ssd\nNever on  w1\nSpread    zone=2\nGroup     g\n"
         "Limits    db=3\nPolicy    pack\nNear      /eu\nAffinity  k\nPreempt   true\nNice      5\nUmask     027\n",
     )
     payload = json.dumps(
