@@ -534,7 +534,8 @@ session_root_changes(struct session *session)
  * owner often preempts the very callback whose message makes it close the session. So let that callback return first.
  * This polls, because a wake-up would preempt it again.
  *
- * A callback that begins or ends at the same instant can still cause the race; only the library could prevent that.
+ * A callback that begins or ends at the same instant can still cause the race, unless the library was built with
+ * etc/packaging/zookeeper-close.patch.
  */
 static void
 await_callbacks(struct session *session)
