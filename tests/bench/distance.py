@@ -17,7 +17,8 @@ The columns after the times without and with the delay are:
                 approaches their number as --delay-ms grows.
     MiB         the peak memory of the largest client process, as GNU time reports it
 
-Every result is checked.
+Every result is checked. For the link "zookeeper", the row "start" counts the round trips from the submission of a task
+to its start, for a client that is already connected.
 """
 import argparse
 import asyncio
@@ -41,6 +42,8 @@ DELAYS_MS = {"laptop": 50, "store": 20, "bucket": 20, "zookeeper": 5}
 READ_BYTES = 1 << 20
 READS_QUEUED_MAX = 64
 TIMEOUT_S = 3600
+START_ROUND_TRIPS_GOAL = 5  # the submission, the leader's listing, the assignment, the worker's listing and its read
+START_DELAY_S = 0.5  # so long that all other work takes less than one round trip
 
 # prepare runs before each measurement of command. A row that reads the last job names the row that submits it.
 Row = collections.namedtuple("Row", "command prepare source", defaults=("", None))
@@ -78,6 +81,15 @@ stages:
 import pathlib, sys, zkq
 expected = {"out/" + path.name: path.read_bytes() for path in pathlib.Path("in").iterdir()}
 assert zkq.Client().task(sys.argv[1]).files() == expected
+""",
+    "start.py": """
+import pathlib, time, zkq
+client, times = zkq.Client(), []
+for _ in range(4):  # the first task also registers its class
+    time.sleep(2)  # the requests that follow the end of the previous task are over
+    began = time.time()
+    times.append(float(client.submit(["date", "+%s.%N"]).output()) - began)
+pathlib.Path("seconds").write_text(str(min(times)))
 """,
     "map.py": """
 import os, zkq
@@ -233,11 +245,17 @@ class Site:
         chain = self.link.chain
         return *self.run(row.command), self.link.chain - chain
 
+    def count_start_round_trips(self):
+        self.link.round_trip_s = START_DELAY_S
+        self.run("$PYTHON start.py")
+        with open(self.top + "/work/seconds", encoding="ascii") as file:
+            return math.floor(float(file.read()) / START_DELAY_S)
+
 
 def print_table(site, options):
     names, delay_ms = options.rows, options.delay_ms or DELAYS_MS[site.name]
     print("%-20s  near, s   far, s    added    chain      MiB" % ("%s, %d ms" % (site.name, delay_ms)))
-    sources = [ROWS[name].source for name in names]
+    sources = [row.source for name, row in ROWS.items() if name in names]
     for name, row in ROWS.items():
         if name in names:
             near_s = math.nan if options.far_only else site.measure(row, 0)[0]
@@ -246,12 +264,17 @@ def print_table(site, options):
             print("  %-18s%9.2f%9.2f%9.0f%9.0f%9.1f" % (name, near_s, far_s, added, chain, mebibytes), flush=True)
         elif name in sources:
             site.measure(row, 0)
+    if "start" in names and site.name == "zookeeper":
+        count = site.count_start_round_trips()
+        missed = "  MISSED" if count > START_ROUND_TRIPS_GOAL else ""
+        print("  %-45s%9d  ≤ %d%s" % ("start", count, START_ROUND_TRIPS_GOAL, missed))
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--links", nargs="+", choices=DELAYS_MS, default=DELAYS_MS, metavar="LINK")
-    parser.add_argument("--rows", nargs="+", choices=ROWS, default=ROWS, metavar="ROW", help=", ".join(ROWS))
+    rows = [*ROWS, "start"]
+    parser.add_argument("--rows", nargs="+", choices=rows, default=rows, metavar="ROW", help=", ".join(rows))
     parser.add_argument("--members", type=int, default=200)
     parser.add_argument("--delay-ms", type=int, help="the round-trip time of every link")
     parser.add_argument("--far-only", action="store_true", help="omit the runs without delay")

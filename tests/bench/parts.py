@@ -91,7 +91,8 @@ def latency(table, quick):
         one = found["create"]["p50"]
         table.add("one create, %s, p50" % words, one, "ms")
         table.add("a process started by posix_spawn, p50", found["process"]["p50"], "ms")
-        for what, most in ("start", {"p50": 4, "p99": 10}), ("result", {}):
+        # The goal for the usual case is a number of round trips, which distance.py counts.
+        for what, most in ("start", {"p50": None, "p99": 10}), ("result", {}):
             for share in "p50", "p95", "p99":
                 table.add("submit to %s, %s" % (what, share), found[what][share], "ms")
                 if share in most:
