@@ -905,6 +905,34 @@ END_TEST
 
 /* ---- keys ---- */
 
+/* A key that zkq has generated proves that its task is stored, so the next transaction checks it. _i: a user's key. */
+START_TEST(random_key_keeps_order)
+{
+	connect_session(1, true);
+	call_submit_key(10, 1, false, _i ? "nightly" : RANDOM_KEY_PREFIX "1");
+	read_tail_and_budget(4);
+	struct zk_request first = want(REQ_MULTI, 0);
+	call_submit(11, 1, false);
+	if (_i) {
+		want_end();
+		return;
+	}
+
+	struct zk_request second = want(REQ_MULTI, 0);
+	struct op check = second.ops[1]; /* the plan is gone when it is refused */
+	ck_assert(check.kind == OP_CHECK && check.node.kind == NODE_KEY && check.node.hash == 99);
+	second.ops = &check;
+	answer_rc(&first, RC_NOTSENT);
+	fail_op(&second, 0, RC_NONODE);
+	want_end();
+	now += 100;
+	simple(EV_TICK);
+	ck_assert_int_eq(want(REQ_MULTI, 0).ops[2].node.kind, NODE_KEY);
+	ck_assert_int_eq(want(REQ_MULTI, 0).ops[1].node.kind, NODE_KEY);
+	want_end();
+}
+END_TEST
+
 START_TEST(key_exists)
 {
 	connect_session(1, true);
@@ -1130,6 +1158,7 @@ main(void)
 	tcase_add_test(tc, not_sent);
 	tcase_add_test(tc, abandoned_call);
 	tcase_add_loop_test(tc, abandoned_task_is_not_sent_again, 0, 2);
+	tcase_add_loop_test(tc, random_key_keeps_order, 0, 2);
 	tcase_add_loop_test(tc, key_exists, 0, 2);
 	tcase_add_loop_test(tc, key_resolves_unknown_outcome, 0, 3);
 	tcase_add_test(tc, wait_for_one);

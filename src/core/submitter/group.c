@@ -306,29 +306,42 @@ add_job_step(struct plan *plan, struct zk_request *multi, const struct group *gr
 }
 
 /*
- * Finds the name of a batch or block that only this group creates, whose existence therefore proves that the group is
- * stored. Returns false if there is none. The znodes of tasks cannot serve, because the server chooses their names.
+ * Finds a znode that only this group creates, whose existence therefore proves that the group is stored. Returns false
+ * if there is none. The znode of a task cannot serve, because the server chooses its name. Neither can an idempotency
+ * key that the user has chosen, because it may be left from an earlier task and about to expire.
  */
 static bool
-find_own_batch(const struct group *group, char name[TOKEN_MAX + 1])
+find_proof(const struct group *group, struct node *proof)
 {
-	const struct job_step *step = &group->items[0]->job;
+	const char *queue = group->queue->name;
+	const struct item *first = group->items[0];
+	char block[TOKEN_MAX + 1];
 
-	if (step->kind == JOB_PART && step->part->block_count > 0)
-		token_of_member(step->token, step->part->blocks[0].first, name);
-	else if (group->batch_count > 0)
-		strcpy(name, group->batches[0].token);
-	else
+	if (first->job.kind == JOB_PART && first->job.part->block_count > 0) {
+		token_of_member(first->job.token, first->job.part->blocks[0].first, block);
+		*proof = node_batch(queue, group->seg, block);
+	} else if (group->batch_count > 0) {
+		*proof = node_batch(queue, group->seg, group->batches[0].token);
+	} else if (first->key && budget_key_account(first->key) == ACCOUNT_RANDOM_KEYS) {
+		*proof = node_of_hash(NODE_KEY, queue, first->idempotency_hash);
+	} else {
 		return false;
+	}
 	return true;
+}
+
+static bool
+lacks_proof(const struct zk_reply *reply)
+{
+	return reply->refused.op == OP_CHECK && (reply->refused.node == NODE_BATCH || reply->refused.node == NODE_KEY);
 }
 
 bool
 group_can_be_followed(const struct group *group)
 {
-	char name[TOKEN_MAX + 1];
+	struct node proof;
 
-	return group->state == GROUP_SENT && group->seg == group->queue->tail && find_own_batch(group, name);
+	return group->state == GROUP_SENT && group->seg == group->queue->tail && find_proof(group, &proof);
 }
 
 static void
@@ -336,11 +349,11 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 {
 	const char *queue = group->queue->name;
 	const struct item *first = group->items[0];
-	char previous_batch[TOKEN_MAX + 1];
+	struct node proof;
 
 	add_check(plan, multi, node_of_segment(NODE_SEGMENT, queue, group->seg), 0);
-	if (previous && find_own_batch(previous, previous_batch))
-		add_check(plan, multi, node_batch(queue, previous->seg, previous_batch), ANY_VERSION);
+	if (previous && find_proof(previous, &proof))
+		add_check(plan, multi, proof, ANY_VERSION);
 	for (int i = 0; i < group->class_count; i++) {
 		multi->item = i;
 		add_check(plan, multi, node_of_hash(NODE_CLASS, queue, group->classes[i].hash), 0);
@@ -541,7 +554,7 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 	} else if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_NONODE)) {
 		group_set_state(s, group, GROUP_WAITING);
 		submit_queue_invalidate(group->queue);
-	} else if (reply->refused.op == OP_CHECK && reply->refused.node == NODE_BATCH) {
+	} else if (lacks_proof(reply)) {
 		group_set_state(s, group, GROUP_WAITING); /* the previous group must be stored first */
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_BADVERSION)) {
 		handle_class_deleted(s, group, event, plan);
