@@ -108,6 +108,8 @@ const attemptRows = attempts =>
 		);
 	});
 
+const describeResource = ([name, amount]) => `${name}=${name === 'mem' ? bytes(amount) : amount}`;
+
 function details(task, job, stage) {
 	const { cwd, cpus = 1, mem, resources = {}, where } = task.task ?? {};
 	const code = text => text && h('code', text);
@@ -138,7 +140,7 @@ function details(task, job, stage) {
 				[
 					S.slots(cpus),
 					mem && bytes(mem),
-					...Object.entries(resources).map(([name, all]) => `${name}=${name === 'mem' ? bytes(all) : all}`),
+					...Object.entries(resources).map(describeResource),
 					code(where),
 				],
 				', ',
