@@ -7,7 +7,7 @@
 #pragma once
 
 #include "cli/common/call.h"
-#include "files/manifest.h"
+#include "files/manifest_merge.h"
 
 struct download_options {
 	const char *directory;    /* created if it is missing */
@@ -22,8 +22,8 @@ struct download_options {
  * NULL, and such a result is left to download_result().
  */
 int download_merge(const json_t *ended, const char *applied_id);
-/* Returns the borrowed version that download_merge() has chosen for a path, or NULL. */
-const struct manifest_entry *download_find_newest(const char *path);
+/* Returns the borrowed versions that download_merge() has chosen. */
+const struct manifest_merge *download_get_newest(void);
 int download_result(const json_t *ended, const struct download_options *options, json_t *names);
 /*
  * Call this after the downloads for this task, job or selection of members. In the directory of the submission, it

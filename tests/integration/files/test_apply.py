@@ -158,6 +158,19 @@ class Apply(unittest.TestCase):
         )
         client.submit("--wait", "p.yaml")
         self.apply(client, {"b": "", "data": "dataac"})
+        self.assertNotIn("only for later stages", client.zkq("get", "--apply", "last").stderr)
+
+    def test_edit_that_is_only_passed_on_is_named(self):
+        for returned, names in ("", ""), (", return: copy", "copy\n"):
+            client = self.new_client("data")
+            client.write(
+                "p.yaml",
+                "stages:\n  a: {send: data, return: data, shell: 'printf a >>data'}\n"
+                "  b: {receive: a, shell: cp data copy%s}\n" % returned,
+            )
+            done = client.zkq("get", "--apply", client.submit("--wait", "p.yaml"))
+            self.assertIn("stage a has changed 1 sent file only for later stages: data;", done.stderr)
+            self.assertEqual((done.stdout, client.read("data")), (names, "data"))
 
     def test_links(self):
         client = self.new_client("data", "target/a")
