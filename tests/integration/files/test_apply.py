@@ -98,6 +98,15 @@ class Apply(unittest.TestCase):
         self.cluster.client.delete(self.cluster.result_path(member))
         self.refuse(client, "not all results can be read", job)
 
+    def test_run_of_a_schedule(self):
+        client = self.new_client("a")
+        client.zkq("cron", "set", "move", "--at=@yearly", *IN_PLACE, "mv a b")
+        client.zkq("cron", "run", "--wait", "move")
+        self.refuse(client, "with 'zkq cron run --follow'", "last")
+        self.assertIn("use --apply to delete them", client.zkq("get", "last").stderr)
+        client.zkq("cron", "run", "--follow", "move")
+        self.apply(client, {"b": "a"})
+
     def test_members_that_collide(self):
         client = self.new_client("a")
         client.submit("--wait", "--array=1-2", *IN_PLACE, "echo {} >a")

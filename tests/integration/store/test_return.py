@@ -96,6 +96,12 @@ class WithStore(unittest.TestCase):
             self.assertNotIn("no zkq-store is running", run.communicate()[1])
             self.assertEqual(run.returncode, 0)
 
+    def test_apply_without_the_store_proposes_itself(self):
+        task = self.client.submit("--wait", "--return=out", "--shell", "head -c 1M /dev/urandom >out")
+        self.worker.terminate()
+        self.store.terminate()
+        self.assertIn("zkq get --apply " + task, self.client.zkq("get", "--apply", task, code=69).stderr)
+
     @stories.slow
     def test_download_by_url_outlasts_a_silent_store(self):
         task = self.client.submit("--wait", "--return=out", "--shell", "head -c 1M /dev/urandom >out")
