@@ -163,6 +163,17 @@ def test_child_that_opens_a_stream_loses_no_output(together):
     assert whole.output("stderr") == b"one\ntwo\nthree\n" and not whole.info.get("orphans_killed")
 
 
+def test_call_can_signal_its_process_group(together):
+    def stop_children():
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        os.killpg(0, signal.SIGTERM)
+        print("x" * 100000)
+
+    futures, count_runs = together(stop_children, int)
+    assert [future.result(timeout=60) for future in futures] == [None, 0]
+    assert len(futures[0].task.output()) == 100001 and count_runs() == [1, 1]
+
+
 def test_background_child_can_write_after_the_calls(together, tmp_path):
     """It writes more than a pipe holds while the runner exits, and must neither block nor get SIGPIPE."""
 
