@@ -146,6 +146,20 @@ class Apply(unittest.TestCase):
         self.refuse(client, "zkq get --apply " + retry, job)
         self.apply(client, {"in/1.done": "in/1", "in/2.done": "in/2", "in/local": "in/local"})
 
+    def test_edit_before_a_retry_is_named_unless_it_was_sent(self):
+        for options, result in ([], "source"), (["--reread"], "edited"):
+            client = self.new_client("source")
+            fixed = client.directory + ".fixed"
+            stages = "stages:\n  b: {send: source, return: out, shell: 'test -e %s; cp source out'}\n" % fixed
+            # With --reread, the retry keeps the result of a second stage, which does not depend on the edit.
+            client.write("p.yaml", stages + ("  a: {shell: touch a, return: a}\n" if options else ""))
+            client.zkq("submit", "--wait", "p.yaml", code=1)
+            client.write("source", "edited")
+            pathlib.Path(fixed).touch()
+            client.zkq("retry", "--wait", *options, "last")
+            warned = "lacks your later changes" in client.zkq("get", "--apply", "last").stderr
+            self.assertEqual((client.read("out"), warned), (result, result == "source"))
+
     def test_exclusions_of_each_stage_and_try(self):
         client = self.new_client("a.log", "b.log", "c.log")
         pipeline = (
