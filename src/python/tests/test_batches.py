@@ -163,6 +163,11 @@ def test_child_that_opens_a_stream_loses_no_output(together):
     assert whole.output("stderr") == b"one\ntwo\nthree\n" and not whole.info.get("orphans_killed")
 
 
+def test_call_leaves_no_stream_non_blocking(together):
+    futures, _ = together(lambda: os.set_blocking(1, False), lambda: os.get_blocking(1))
+    assert [future.result(timeout=60) for future in futures] == [None, True]
+
+
 def test_call_can_signal_its_process_group(together):
     def stop_children():
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
