@@ -44,8 +44,8 @@ def load_zone(name: str) -> tzinfo:
 
 def check_local_zone() -> None:
     """Raise Invalid if $TZ or /etc/localtime names a zone that is missing. See timestamp_check_zone() in libzkq."""
-    if "TZ" in os.environ:
-        name = os.environ["TZ"].removeprefix(":")
+    name = os.environ.get("TZ", MACHINE_ZONE).removeprefix(":")
+    if name != MACHINE_ZONE:
         path = os.path.join(os.environ.get("TZDIR") or "/usr/share/zoneinfo", name)
     else:
         name = os.readlink(MACHINE_ZONE) if os.path.islink(MACHINE_ZONE) else ""
