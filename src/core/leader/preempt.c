@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "core/leader/leader.h"
+#include "core/placement/reservation.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
@@ -110,7 +111,7 @@ make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, in
 	    worker->name, count, priority, line->class->queue->name);
 	for (int i = 0; i < count; i++)
 		order_claim(d, claims[i], VERB_REQUEUE, "preempted by a task of higher priority");
-	round_reserve(&d->tree->round, line, priority, &worker->place);
+	reservation_for_preemption(&d->tree->round, line, priority, &worker->place);
 }
 
 /*
