@@ -11,6 +11,8 @@
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "codec/placing.h"
+#include "codec/time.h"
+#include "core/util/date.h"
 
 /* Sanity limits for decoding, far above anything that a worker writes. */
 #define RANGES_MAX 100000
@@ -26,6 +28,40 @@
 
 /* Field name for each enum leader_fact_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
 static const char *const known_keys[KNOWN_KINDS] = { "excluded", "distrusted", "unreadable", "reserved", "preempting" };
+
+/* The beginnings are in an object of their own, because older versions expect only a task id for each worker. */
+static void
+write_reserved_since(struct text *text, const struct rec_candidate *candidate)
+{
+	int count = 0;
+
+	for (int i = 0; i < candidate->known_count; i++) {
+		const struct rec_leader_fact *one = &candidate->known[i];
+		char since[25];
+
+		if (!one->since_ms)
+			continue;
+		if (!count)
+			text_key(text, "reserved_since");
+		text_append(text, count++ ? "," : "{");
+		text_quoted(text, one->subject, strlen(one->subject));
+		text_append(text, ":");
+		time_write(one->since_ms, since);
+		text_quoted(text, since, strlen(since));
+	}
+	if (count)
+		text_append(text, "}");
+}
+
+/* Returns the worker's time in the object "reserved_since", or 0 if it is absent or invalid. */
+static int64_t
+find_reserved_since(const json_t *times, const char *worker)
+{
+	const char *text = json_string_value(json_object_get(times, worker));
+	int64_t since_ms;
+
+	return text && date_parse_time(text, &since_ms) ? since_ms : 0;
+}
 
 static void
 write_known(struct text *text, const void *record)
@@ -50,6 +86,7 @@ write_known(struct text *text, const void *record)
 		if (count)
 			text_append(text, "}");
 	}
+	write_reserved_since(text, candidate);
 }
 
 static void
@@ -58,6 +95,7 @@ read_known(struct reader *reader, void *record)
 	struct rec_candidate *candidate = record;
 	struct rec_leader_fact *list;
 	json_t *objects[KNOWN_KINDS], *item;
+	const json_t *times = read_field(reader, "reserved_since");
 	const char *worker;
 	struct task_id id;
 	size_t count = 0;
@@ -72,7 +110,8 @@ read_known(struct reader *reader, void *record)
 			if (json_is_string(item) && (as < KNOWN_RESERVED || id_parse(json_string_value(item), &id)))
 				list[candidate->known_count++] =
 				    (struct rec_leader_fact){ arena_string(reader->arena, worker), as,
-					    arena_string(reader->arena, json_string_value(item)) };
+					    arena_string(reader->arena, json_string_value(item)),
+					    as < KNOWN_RESERVED ? 0 : find_reserved_since(times, worker) };
 	candidate->known = list;
 }
 

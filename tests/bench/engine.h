@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine.h: runs the leader's placement rounds (core/placement/round.h) on hypothetical workers and tasks, in virtual
- * time. ZooKeeper, failures and network latency are not modeled. tests/bench/round compares the policies with it,
- * and tests/unit/test_round tests them.
+ * time. ZooKeeper, failures and network latency are not modeled. The benchmarks round and replay use it, and so do
+ * tests/unit/test_round and test_share.
  */
 #pragma once
 
@@ -41,7 +41,11 @@ struct simulate_input {
 	const struct simulate_class *classes;
 	const struct simulate_task *tasks;
 	int queue_count, worker_count, class_count, task_count;
+	const struct round_limit *limits; /* the named limits that an operator has set */
+	int limit_count;
 	uint64_t seed;
+	/* The simulation ends at this time, which started() may lower. 0 = when all tasks have ended. */
+	int64_t until_ms;
 	/* Minimum time between two rounds, which models the delay until a free slot is reused. 0 = no delay. */
 	int64_t pause_ms;
 	/* Called for each task that starts, in order of time. May be NULL. */
@@ -58,7 +62,7 @@ struct simulate_result {
 	double bound_ms;
 	int64_t wait_median_ms;
 	double imbalance;   /* utilisation of the busiest worker, divided by the mean */
-	int started, never; /* number of tasks that started, and that fit no worker */
+	int started, never; /* number of tasks that started, and that did not */
 	int oversubscribed; /* starts without enough free resources; nonzero indicates a placement bug */
 };
 

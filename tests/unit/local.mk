@@ -58,6 +58,7 @@ UNIT_TESTS = \
 	%D%/test_schedule_run \
 	%D%/test_secrets \
 	%D%/test_session \
+	%D%/test_share \
 	%D%/test_spawn \
 	%D%/test_stage \
 	%D%/test_submitter \
@@ -91,9 +92,11 @@ EXTRA_DIST += %D%/support.h
 %C%_test_patch_SOURCES = %D%/test_patch.c src/web/patch.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/engine.c tests/bench/engine.h tests/bench/workload.c \
 	tests/bench/workload.h src/core/placement/place.c src/core/placement/policy.c \
-	src/core/placement/reservation.c src/core/placement/round.c src/core/placement/round_state.c
+	src/core/placement/reservation.c src/core/placement/round.c src/core/placement/round_state.c \
+	src/core/placement/share.c
 %C%_test_round_CFLAGS = $(AM_CFLAGS) -finstrument-functions
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
+%C%_test_share_SOURCES = %D%/test_share.c tests/bench/engine.c tests/bench/engine.h
 %C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/layout.c src/web/watch.c
 
 # The zkq.conf of an installation on this machine must not affect the test.

@@ -507,9 +507,9 @@ START_TEST(leader_state_in_the_candidate_record)
 	static const char strange[] = "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,"
 				      "\"excluded\":{\"w1.abcdefgh\":7,\"w2.abcdefgh\":\"why\"},\"reserved\":{\"w1."
 				      "abcdefgh\":\"no id\"},\"preempting\":[]}";
-	const struct rec_leader_fact known[] = { { "w3.abcdefgh", KNOWN_DISTRUSTED, "why" },
-		{ "w1.abcdefgh", KNOWN_PREEMPTING, "default.4.k3v9q7xa2m4t" },
-		{ "w2.abcdefgh", KNOWN_RESERVED, "default.5.k3v9q7xa2m4t" } };
+	const struct rec_leader_fact known[] = { { "w3.abcdefgh", KNOWN_DISTRUSTED, "why", 0 },
+		{ "w1.abcdefgh", KNOWN_PREEMPTING, "default.4.k3v9q7xa2m4t", NOW },
+		{ "w2.abcdefgh", KNOWN_RESERVED, "default.5.k3v9q7xa2m4t", 0 } };
 	struct record again,
 	    record = { .kind = REC_CANDIDATE,
 		    .candidate = { .name = "d1",
@@ -525,8 +525,11 @@ START_TEST(leader_state_in_the_candidate_record)
 	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,\"start\":0,\"at\":\"2026-11-20T08:31:02.114Z\","
 	    "\"ready\":true,\"distrusted\":{\"w3.abcdefgh\":\"why\"},\"reserved\":{\"w2.abcdefgh\":\"default.5."
 	    "k3v9q7xa2m4t\"},"
-	    "\"preempting\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"}}");
+	    "\"preempting\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"},"
+	    "\"reserved_since\":{\"w1.abcdefgh\":\"2026-11-20T08:31:02.114Z\"}}");
 	ck_assert_int_eq(again.candidate.known_count, 3);
+	ck_assert_int_eq(again.candidate.known[1].since_ms, 0);
+	ck_assert_int_eq(again.candidate.known[2].since_ms, NOW);
 	ck_assert_int_eq(again.candidate.known[2].kind, KNOWN_PREEMPTING);
 	EQ(again.candidate.known[2].text, "default.4.k3v9q7xa2m4t");
 	ck_assert(record_decode(&arena, REC_CANDIDATE, strange, strlen(strange), &again, &why));

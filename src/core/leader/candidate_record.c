@@ -99,7 +99,7 @@ static void
 add_unreadable(struct unreadable_list *all, const char *of, const char *what)
 {
 	assert(all->count < UNREADABLE_MAX);
-	all->list[all->count++] = (struct rec_leader_fact){ of, KNOWN_UNREADABLE, what };
+	all->list[all->count++] = (struct rec_leader_fact){ .subject = of, .kind = KNOWN_UNREADABLE, .text = what };
 }
 
 static void
@@ -154,31 +154,42 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 	    arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
 
 	assert(record->known_count == 0);
-	assert(d->rules.candidate_record.reserved_count <= RESERVED_MAX);
+	assert(d->tree->reserved_count <= RESERVED_MAX);
 	for (struct worker *worker = d->tree->workers; worker && record->known_count < EXCLUDED_MAX;
 	     worker = worker->hh.next) {
 		const char *why = exclusion_reason(d, worker);
 
 		if (why)
 			list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, worker->key),
-				worker->distrusted ? KNOWN_DISTRUSTED : KNOWN_EXCLUDED, why };
+				worker->distrusted ? KNOWN_DISTRUSTED : KNOWN_EXCLUDED, why, 0 };
 	}
 	record->known_count += list_unreadable(d, list + record->known_count);
-	for (int i = 0; i < d->rules.candidate_record.reserved_count; i++) {
-		const struct announced_reservation *announced = &d->rules.candidate_record.reserved[i];
+	for (int i = 0; i < d->tree->reserved_count; i++) {
+		const struct reserved_worker *announced = &d->tree->reserved[i];
 
 		list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, announced->worker),
 			announced->preempting ? KNOWN_PREEMPTING : KNOWN_RESERVED,
-			task_id_format(arena, &announced->task) };
+			task_id_format(arena, &announced->task), announced->since_ms };
 	}
 	record->known = list;
+}
+
+/* Returns when a reservation began: now, unless the previous round had it too. */
+static int64_t
+find_beginning_ms(const struct tree *tree, const struct reserved_worker *reserved)
+{
+	for (int i = 0; i < tree->reserved_count; i++)
+		if (strcmp(tree->reserved[i].worker, reserved->worker) == 0 &&
+		    strcmp(tree->reserved[i].task.token, reserved->task.token) == 0)
+			return tree->reserved[i].since_ms;
+	return clock_for_deadlines(tree);
 }
 
 void
 candidate_record_reserved(struct dispatcher *d)
 {
 	const struct round *round = &d->tree->round;
-	struct announced_reservation now[RESERVED_MAX];
+	struct reserved_worker now[RESERVED_MAX];
 	int count = 0;
 
 	assert(round->reserved_count <= RESERVED_MAX);
@@ -192,13 +203,13 @@ candidate_record_reserved(struct dispatcher *d)
 		snprintf(now[count].worker, sizeof now[count].worker, "%s",
 		    ((const struct worker *)reserved->worker)->key);
 		now[count].task = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
+		now[count].since_ms = find_beginning_ms(d->tree, &now[count]);
 		now[count++].preempting = reserved->preempting;
 	}
-	if (count == d->rules.candidate_record.reserved_count &&
-	    !memcmp(now, d->rules.candidate_record.reserved, sizeof now))
+	if (count == d->tree->reserved_count && !memcmp(now, d->tree->reserved, sizeof now))
 		return;
-	memcpy(d->rules.candidate_record.reserved, now, sizeof now);
-	d->rules.candidate_record.reserved_count = count;
+	memcpy(d->tree->reserved, now, sizeof now);
+	d->tree->reserved_count = count;
 	d->tree->known_due = true;
 }
 

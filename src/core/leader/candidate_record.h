@@ -12,12 +12,6 @@ struct candidate_record_rule {
 	int64_t retry_ms;     /* after a failure, the record is not written before this time */
 	int64_t known_at_ms;  /* frequently changing facts (tree.known_due) cause no write before this time */
 	int64_t heartbeat_ms; /* the record is written at this time even if nothing has changed */
-	struct announced_reservation {
-		char worker[WORKER_NAME_MAX + 1 + INC_MAX + 1];
-		struct task_id task;
-		bool preempting;  /* other tasks are being preempted for it */
-	} reserved[RESERVED_MAX]; /* the workers that the last placement round reserved for waiting tasks */
-	int reserved_count;
 };
 
 /* Writes the record if that is due. */

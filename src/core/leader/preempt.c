@@ -3,7 +3,8 @@
  * preempt.c: preempts running tasks. If a task has waited for PREEMPT_AFTER_MS and fits on no worker, the leader looks
  * for a worker that runs preemptible tasks of lower priority. These are ordered to stop; they can save their work, and
  * are requeued without using up an attempt. The leader clears one worker at a time and stops as few tasks as possible,
- * beginning with the lowest priority and, within that, the most recently assigned.
+ * beginning with the lowest priority and, within that, the most recently assigned. Among waiting tasks of the same
+ * priority, the queue with the smallest share goes first.
  *
  * The rule keeps no state about a preemption. The orders are znodes, and no other worker is considered while one
  * exists.
@@ -13,6 +14,7 @@
 
 #include "core/leader/leader.h"
 #include "core/placement/reservation.h"
+#include "core/placement/share.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
@@ -162,6 +164,39 @@ is_starving(struct dispatcher *d, const struct round_line *line, int priority)
 	    d->now_ms - first.since_ms >= PREEMPT_AFTER_MS;
 }
 
+/* Returns whether tasks were preempted for a task of the queue at this priority. */
+static bool
+preempt_for_queue(struct dispatcher *d, const struct round_queue *queue, int priority)
+{
+	for (struct round_class *class = queue->classes; class; class = class->next)
+		for (struct round_line *line = class->lines; line; line = line->next)
+			if (is_starving(d, line, priority) && find_room(d, line, priority))
+				return true;
+	return false;
+}
+
+/* Returns the queues that compete for workers, in the order of their shares. The array ends with NULL. */
+static const struct round_queue **
+sort_queues(struct dispatcher *d)
+{
+	const struct round *round = &d->tree->round;
+	const struct round_queue **queues =
+	    arena_alloc(&d->plan->arena, (HASH_COUNT(d->tree->queues) + 1) * sizeof *queues);
+	int count = 0;
+
+	for (const struct round_queue *queue = round->queues; queue; queue = queue->next) {
+		int at = count;
+
+		if (!queue->share.competing)
+			continue;
+		for (; at > 0 && share_precedes(round, queue, queues[at - 1]); at--)
+			queues[at] = queues[at - 1];
+		queues[at] = queue;
+		count++;
+	}
+	return queues;
+}
+
 void
 preempt_run(struct dispatcher *d)
 {
@@ -171,11 +206,10 @@ preempt_run(struct dispatcher *d)
 	d->rules.preempt.check_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + CHECK_INTERVAL_MS : 0;
 	if (!d->rules.preempt.check_ms || is_in_progress(d))
 		return;
+	const struct round_queue **queues = sort_queues(d);
+
 	for (int priority = PRIORITY_MAX; priority > PRIORITY_MIN; priority--)
-		for (struct round_queue *queue = d->tree->round.waiting[priority] ? d->tree->round.queues : NULL; queue;
-		     queue = queue->next)
-			for (struct round_class *class = queue->classes; class; class = class->next)
-				for (struct round_line *line = class->lines; line; line = line->next)
-					if (is_starving(d, line, priority) && find_room(d, line, priority))
-						return;
+		for (int i = 0; queues[i]; i++)
+			if (queues[i]->waiting[priority] && preempt_for_queue(d, queues[i], priority))
+				return;
 }

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
@@ -41,6 +42,19 @@ claim_order_node(const struct claim *claim, enum verb verb)
 	return node;
 }
 
+/* The estimate is doubled, because a task that seems to have run for too long would be counted as a long one. */
+static int64_t
+estimate_wait_ms(const struct worker *worker)
+{
+	const struct policy_worker *load = &worker->place.load;
+
+	if (load->free > 0 || load->slots <= 0 || !(worker->run_seconds > 0))
+		return 0;
+	const double run_ms = MIN(worker->run_seconds * 1000, PREFETCH_WORK_MS);
+
+	return (int64_t)(2 * run_ms * (double)-load->free / (double)load->slots);
+}
+
 struct claim *
 claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *task, uint32_t run, struct fence fence)
 {
@@ -53,6 +67,7 @@ claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *tas
 	claim->run = run;
 	claim->fence = fence;
 	claim->assigned_ms = tree->now_ms;
+	claim->wait_ms = estimate_wait_ms(worker);
 	HASH_ADD(hh, worker->claims, n, sizeof claim->n, claim);
 	task_move(tree, task, TASK_CLAIMED);
 	task->aux.claim = claim;

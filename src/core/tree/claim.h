@@ -37,6 +37,7 @@ struct claim {
 	bool seen;                        /* present in the listing that is being processed */
 	bool any; /* until the claim is written, its task may be swapped for one of the same class and priority */
 	int64_t assigned_ms; /* when the leader created the claim, or found it in a listing */
+	int64_t wait_ms;     /* how long the task was then expected to wait behind the worker's other claims, at most */
 	/* Data that leader/revoke.c reads before it takes the task away from a lost worker: */
 	struct read *fetch;           /* pending read of the retry record, or of whether the task has started */
 	struct history *retry_record; /* the retry record; NULL = not read, or this is the first attempt */
