@@ -84,6 +84,7 @@ TESTS += %D%/test_ensemble %D%/test_stories
 endif
 %C%_test_stories_SOURCES = \
 	%D%/ledger.c %D%/ledger.h \
+	%D%/starvation.c %D%/starvation.h \
 	%D%/story.c %D%/story.h \
 	%D%/story_after.c \
 	%D%/story_bridge.c \
@@ -109,6 +110,7 @@ endif
 	%D%/story_scale.c \
 	%D%/story_schedule.c \
 	%D%/story_service.c \
+	%D%/story_share.c \
 	%D%/story_submit.c \
 	%D%/story_truth.c \
 	%D%/story_update.c \

@@ -85,6 +85,17 @@ starts_at_once(const struct placing *placing)
 	    placing->spread_max;
 }
 
+/* The tasks of the simulator ask for one worker, for zone eu, or for nothing. */
+static bool
+is_wanted(const struct placing *placing, const char *worker)
+{
+	static const char named[] = "worker==";
+
+	if (strncmp(placing->where, named, strlen(named)) == 0)
+		return strcmp(placing->where + strlen(named), worker) == 0;
+	return !placing->where[0] || is_eu(worker);
+}
+
 struct sum {
 	int64_t slots;
 	int gpus, db, neighbours;
@@ -136,7 +147,7 @@ needs_exceeded(const char *root, const struct tree *tree, const struct node *cla
 			sum.gpus +=
 			    here ? count * (int)((amount_of(&wants->need.resources, "gpu") + UNIT - 1) / UNIT) : 0;
 		}
-	bool elsewhere = placing->where[0] && !is_eu(claim->worker);
+	const bool elsewhere = !is_wanted(placing, claim->worker);
 	if (sum.slots <= (int64_t)slots * UNIT && sum.gpus <= NEEDS_GPUS &&
 	    (!placing->limit_count || sum.db <= NEEDS_LIMIT) &&
 	    (!placing->spread_max || sum.neighbours <= placing->spread_max) && !elsewhere)

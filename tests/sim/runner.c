@@ -693,6 +693,8 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 		took_us = 1000;
 	if (strcmp(ends, "h") == 0)
 		took_us = HANG_US;
+	if (ends[0] == 'd')
+		took_us = 1000 * atoll(ends + 1);
 	attempt->outcome.started_wall_ms = actor_wall_ms(runner->actor);
 	attempt->outcome.run_seconds = (double)took_us / 1e6;
 	attempt->outcome.has_exit = true;

@@ -30,6 +30,7 @@ Suite *story_budget(void);
 Suite *story_restore(void);
 Suite *story_retry(void);
 Suite *story_service(void);
+Suite *story_share(void);
 Suite *story_scale(void);
 Suite *story_schedule(void);
 Suite *story_following(void);
@@ -75,6 +76,7 @@ main(void)
 	srunner_add_suite(runner, story_restore());
 	srunner_add_suite(runner, story_retry());
 	srunner_add_suite(runner, story_service());
+	srunner_add_suite(runner, story_share());
 	srunner_add_suite(runner, story_scale());
 	srunner_add_suite(runner, story_schedule());
 	srunner_add_suite(runner, story_following());

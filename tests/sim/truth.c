@@ -100,13 +100,12 @@ observe(struct cluster *cluster, int segments_max, struct truth *truth)
 	return good;
 }
 
-bool
-truth_look(struct cluster *cluster, struct truth *truth)
+static bool
+look(struct cluster *cluster, struct truth *truth)
 {
 	struct actor *leader = cluster_leader(cluster);
 	struct core_event tick = { .kind = EV_TICK };
 
-	*truth = (struct truth){ 0 };
 	if (!observe(cluster, 0, truth) || !observe(cluster, 1, truth)) {
 		truth_free(truth);
 		return false;
@@ -117,6 +116,20 @@ truth_look(struct cluster *cluster, struct truth *truth)
 	actor_event(leader, &tick);
 	truth_asked_leader(truth, actor_dispatcher(leader));
 	return true;
+}
+
+bool
+truth_look(struct cluster *cluster, struct truth *truth)
+{
+	*truth = (struct truth){ 0 };
+	return look(cluster, truth);
+}
+
+bool
+truth_look_sharing(struct cluster *cluster, struct truth *truth)
+{
+	*truth = (struct truth){ .sharing = true };
+	return look(cluster, truth);
 }
 
 void

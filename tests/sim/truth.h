@@ -16,6 +16,12 @@ struct cluster;
 struct dispatcher;
 struct observer;
 
+/* What core/tree/sharing.h reports about a task and its queue. */
+struct said_sharing {
+	char text[160];
+	int64_t since_ms; /* of its reservation */
+};
+
 /* Why a task does not run. */
 struct said {
 	char queue[QUEUE_NAME_MAX + 1];
@@ -23,6 +29,7 @@ struct said {
 	char token[TOKEN_MAX + 1];
 	/* REASON_UNKNOWN: cannot tell. part: an observer that reads the first segment of each queue only */
 	enum reason observer, part, leader;
+	struct said_sharing observer_sharing, leader_sharing; /* only from truth_look_sharing() */
 };
 
 struct truth {
@@ -32,12 +39,14 @@ struct truth {
 	bool misled;      /* it knows what the tree does not show, such as a task that a person has deleted */
 	bool lost_spread; /* a lost worker has a task with a spread: only a leader may remember where that worker is */
 	bool in_trial;    /* the leader lets some tasks onto a worker on which they keep failing, as only it knows */
+	bool sharing;     /* the shares and reservations are asked for too */
 	struct observer *observer; /* while it is asked: */
 	bool whole;                /* ... for observer, else for part */
 };
 
 /* False when an observer says that the tree cannot be judged. */
 bool truth_look(struct cluster *cluster, struct truth *truth);
+bool truth_look_sharing(struct cluster *cluster, struct truth *truth);
 void truth_free(struct truth *truth);
 /* Of the task with that name in traces, "t2"; NULL = there is none. */
 const struct said *truth_of(const struct cluster *cluster, const struct truth *truth, const char *name);

@@ -5,6 +5,7 @@
  */
 #include "truth.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +16,7 @@
 #include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
+#include "core/tree/sharing.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
 #include "core/tree/worker.h"
@@ -62,12 +64,43 @@ add_said(struct truth *truth, const struct task *task)
 }
 
 static void
+ask_sharing(struct tree *tree, const struct task *task, struct said_sharing *said)
+{
+	FILE *text = fmemopen(said->text, sizeof said->text, "w");
+	struct reservation_view view;
+
+	sharing_update(tree);
+	const struct queue_share share = sharing_of_queue(task->segment->queue);
+	const struct queue *rival = sharing_find_rival(tree, task);
+	const struct worker *worker = sharing_find_reserved_worker(tree, task);
+	const struct task *service = sharing_find_blocking_service(tree, task);
+
+	if (!text)
+		abort();
+	fprintf(text, "%g slots", (double)share.slots / UNIT);
+	if (share.contested)
+		fprintf(text, ", %.0f%% of %s, due %.0f%%", 100 * share.held, share.resource ? share.resource : "slots",
+		    100 * share.due);
+	if (rival)
+		fprintf(text, ", behind %s", rival->name);
+	if (service)
+		fprintf(text, ", never beside a service of %s", service->segment->queue->name);
+	if (worker && sharing_find_reservation(tree, worker, &view)) {
+		fprintf(text, ", reserves %s, %g idle, for a task of %s", worker->name, (double)view.idle_slots / UNIT,
+		    view.blocker ? view.blocker->segment->queue->name : "no queue");
+		said->since_ms = view.since_ms;
+	}
+	fclose(text);
+}
+
+static void
 ask_observer(struct truth *truth, struct tree *tree, const struct task *task)
 {
 	const enum reason reason = observer_reason(truth->observer, task);
 	struct said *said = truth->whole ? add_said(truth, task) : find_said(truth, task);
 
-	(void)tree;
+	if (truth->sharing && truth->whole)
+		ask_sharing(tree, task, &said->observer_sharing);
 	for (const struct request_item *asked = task->requests; asked; asked = asked->later)
 		/* too late: clocks differ a little */
 		truth->misled |= asked->request->own && asked->request->wanted.cancel;
@@ -103,6 +136,8 @@ ask_leader(struct truth *truth, struct tree *tree, const struct task *task)
 		return;
 	}
 	said->leader = waiting_reason(tree, task);
+	if (truth->sharing)
+		ask_sharing(tree, task, &said->leader_sharing);
 	truth->in_trial |= task_line(task)->tries > 0;
 }
 

@@ -1,0 +1,389 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Scenarios of queues that share workers, and of reservations. starvation.h checks in all of them that no task starves.
+ * tests/unit/test_share has the cases that need no real leader.
+ */
+#include "story.h"
+
+#include <string.h>
+
+#include "needs.h"
+#include "starvation.h"
+#include "tests/unit/support.h"
+#include "truth.h"
+
+#define SECOND_MS 1000
+#define MINUTE_MS (60 * SECOND_MS)
+#define ENDLESS_MS (1000 * MINUTE_MS)
+#define PAST_RESERVATION_MS (6 * MINUTE_MS) /* five minutes, and the interval of an idle leader's rounds */
+
+static struct cluster_conf conf;
+static struct story *story;
+static struct starvation *floods;
+
+static void
+configure(int workers, int slots)
+{
+	story_conf(&conf);
+	conf.workers = workers;
+	conf.slots = slots;
+	conf.several_queues = true;
+}
+
+static void
+begin_configured(void)
+{
+	story = story_begin(&conf);
+	floods = starvation_new(story_cluster(story));
+}
+
+static void
+begin(int workers, int slots)
+{
+	configure(workers, slots);
+	begin_configured();
+}
+
+static void
+end(void)
+{
+	starvation_free(floods);
+	story_leave(story);
+}
+
+static void
+run_ms(int64_t ms)
+{
+	starvation_run_ms(floods, ms);
+	ck_assert_msg(!cluster_broken(story_cluster(story)), "broken: %s", cluster_broken(story_cluster(story)));
+}
+
+/* Begins a flood, and gives the leader time to assign its tasks. */
+static uint64_t
+add(struct flood flood)
+{
+	const uint64_t serial = starvation_add(floods, flood);
+
+	run_ms(SECOND_MS);
+	return serial;
+}
+
+static uint64_t
+add_service(int worker)
+{
+	return add((struct flood){ "third", 1, .run_ms = ENDLESS_MS, .count = 1, .only_on = worker, .service = true });
+}
+
+static void
+replace_leader(void)
+{
+	struct actor *leader = cluster_leader(story_cluster(story));
+
+	actor_kill(leader);
+	actor_start(leader);
+}
+
+static void
+expect_slots(const char *queue, int64_t during_ms, double least, double most)
+{
+	const double slots = starvation_mean_slots(floods, queue, during_ms);
+
+	ck_assert_msg(slots >= least && slots <= most, "queue %s holds %.2f slots instead of %.2f to %.2f", queue,
+	    slots, least, most);
+}
+
+/* ---- shares ---- */
+
+START_TEST(teams_keep_their_shares_across_a_change_of_leader)
+{
+	begin(3, 4);
+	add((struct flood){ "default", 1, .run_ms = 110 * SECOND_MS });
+	add((struct flood){ "second", 1, .run_ms = 20 * SECOND_MS });
+	add((struct flood){ "third", 4, .run_ms = 60 * SECOND_MS });
+	run_ms(10 * MINUTE_MS);
+	replace_leader();
+	run_ms(10 * MINUTE_MS);
+	expect_slots("default", 12 * MINUTE_MS, 3.2, 4.8);
+	expect_slots("second", 12 * MINUTE_MS, 3.2, 4.8);
+	expect_slots("third", 12 * MINUTE_MS, 3.2, 4.8);
+	end();
+}
+END_TEST
+
+/* The workers prefetch for the short tasks. If the long ones got as many claims, they would soon have every slot. */
+START_TEST(prefetching_gives_long_tasks_no_more_than_their_share)
+{
+	begin(1 + _i, 4);
+	add((struct flood){ "second", 1, .run_ms = 40 });
+	run_ms(2 * SECOND_MS);
+	add((struct flood){ "default", 1, .run_ms = 10 * MINUTE_MS });
+	run_ms(5 * SECOND_MS);
+	expect_slots("default", 3 * SECOND_MS, 2 * conf.workers - 0.1, 2 * conf.workers + 0.1);
+	replace_leader();
+	run_ms(conf.session_timeout_ms + 6 * SECOND_MS);
+	expect_slots("default", 3 * SECOND_MS, 2 * conf.workers - 0.1, 2 * conf.workers + 0.1);
+	expect_slots("second", 3 * SECOND_MS, 1.6 * conf.workers, 2 * conf.workers);
+	end();
+}
+END_TEST
+
+/* Slots abound, so the queue whose tasks end at once always has the smaller share. */
+START_TEST(queues_take_turns_under_a_rate_limit)
+{
+	configure(2, 100);
+	conf.max_rate = 1;
+	begin_configured();
+	add((struct flood){ "default", 1, .run_ms = 100, .count = 100, .only_on = _i ? 1 : 0 });
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 100, .only_on = _i ? 2 : 0 });
+	run_ms(MINUTE_MS);
+	expect_slots("second", SECOND_MS, 24, 36);
+	end();
+}
+END_TEST
+
+START_TEST(preemption_follows_the_shares)
+{
+	begin(1, 4);
+	add((struct flood){ "third", 1, .run_ms = ENDLESS_MS, .count = 4, .fields = ",\"preemptible\":true" });
+	starvation_add(floods, (struct flood){ "default", 1, .run_ms = ENDLESS_MS, .urgency = 1 });
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .urgency = 1 });
+	run_ms(2 * MINUTE_MS);
+	expect_slots("default", SECOND_MS, 2, 2);
+	expect_slots("second", SECOND_MS, 2, 2);
+	end();
+}
+END_TEST
+
+/* ---- services ---- */
+
+/* w1 has the most free slots, but the large task can start only on w2. */
+START_TEST(reservation_avoids_a_worker_with_a_service)
+{
+	begin(2, 4);
+	add_service(1);
+	add((struct flood){ "second", 1, .run_ms = 3 * MINUTE_MS, .only_on = 2 });
+	const uint64_t large = add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1 });
+	for (int i = 0; i < 20 && !starvation_has_started(floods, large); i++)
+		run_ms(5 * MINUTE_MS);
+	ck_assert(starvation_has_started(floods, large));
+	end();
+}
+END_TEST
+
+/* The large task either waits in its queue, or is pinned to the worker. */
+START_TEST(no_room_is_kept_beside_a_service)
+{
+	begin(1, 4);
+	add_service(1);
+	add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1, .fields = _i ? ",\"on\":\"w1\"" : "" });
+	run_ms(PAST_RESERVATION_MS);
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS });
+	run_ms(2 * SECOND_MS);
+	expect_slots("second", SECOND_MS, 3, 3);
+	end();
+}
+END_TEST
+
+/* The task has lost its worker twice, and must run alone. */
+START_TEST(no_worker_with_a_service_is_emptied_for_a_suspect)
+{
+	story_conf(&conf);
+	conf.slots = 3;
+	story = story_begin(&conf);
+	struct actor *user = story_actor(story, "s1"), *worker = story_actor(story, "w1");
+	const struct wanted service = { .count = 1,
+		.priority = PRIORITY_MAX,
+		.asks = ",\"restart\":\"always\",\"ends\":\"h\"",
+		.says_class = true };
+
+	user_submit_fields(user, 1, false, "\"ends\":\"h\"");
+	for (int i = 0; i < 2; i++) {
+		story_until(story, "w1: starts t1");
+		actor_kill_both(worker);
+		story_run_ms(story, MINUTE_MS);
+		if (i == 1)
+			user_submit_as(user, &service);
+		story_run_ms(story, SECOND_MS);
+		actor_start(worker);
+	}
+	story_until(story, "w1: starts t2");
+	user_submit_fields(user, 1, false, "\"cpus\":2");
+	story_until(story, "w1: starts t3");
+	ck_assert_int_eq(story_count(story, "w1: starts t1"), 2);
+	story_leave(story);
+}
+END_TEST
+
+START_TEST(preemptible_service_makes_room)
+{
+	begin(1, 4);
+	add((struct flood){
+	    "third", 1, .run_ms = ENDLESS_MS, .count = 1, .service = true, .fields = ",\"preemptible\":true" });
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .fields = ",\"preemptible\":true" });
+	const uint64_t large = add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1, .urgency = 1 });
+	run_ms(MINUTE_MS);
+	ck_assert(starvation_has_started(floods, large));
+	end();
+}
+END_TEST
+
+/* ---- starvation ---- */
+
+/* Queue default holds all of w1, so its share is always the largest. */
+START_TEST(queue_that_is_ahead_is_not_shut_out)
+{
+	begin(2, 4);
+	person_configure(story_cluster(story), "second", "{\"v\":1,\"weight\":10}");
+	add((struct flood){ "second", 1, .run_ms = 3 * MINUTE_MS, .only_on = 2 });
+	add((struct flood){ "default", 1, .run_ms = 3 * MINUTE_MS, .only_on = 1 });
+	add((struct flood){ "third", 1, .run_ms = 3 * MINUTE_MS, .only_on = 1 });
+	const uint64_t small = add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 2 });
+	for (int i = 0; i < 20 && !starvation_has_started(floods, small); i++)
+		run_ms(5 * MINUTE_MS);
+	ck_assert(starvation_has_started(floods, small));
+	end();
+}
+END_TEST
+
+static int
+draw(struct rng *rng, int count)
+{
+	return (int)rng_below(rng, (uint64_t)count);
+}
+
+static struct flood
+draw_flood(struct rng *rng, const char *queue)
+{
+	struct flood flood = { .queue = queue };
+
+	flood.slots = draw(rng, 2) ? 1 : 1 + draw(rng, conf.slots);
+	flood.gpus = draw(rng, 4) ? 0 : 1 + draw(rng, NEEDS_GPUS);
+	flood.run_ms = (60 + draw(rng, 120)) * SECOND_MS;
+	flood.only_on = draw(rng, 2) ? 0 : 1 + draw(rng, conf.workers);
+	flood.urgency = flood.only_on && draw(rng, 4) == 0;
+	flood.limited = draw(rng, 8) == 0;
+	return flood;
+}
+
+/* Random floods, services and weights, with changes of leader. An observer must also agree with the leader. */
+START_TEST(no_task_starves_in_random_floods)
+{
+	static const char *const queues[] = { "default", "second", "third" };
+	uint64_t looks = 0;
+	struct rng rng;
+
+	rng_seed(&rng, story_seed((uint64_t)_i));
+	configure(2 + draw(&rng, 2), 4);
+	conf.seed += (uint64_t)_i;
+	begin_configured();
+	if (draw(&rng, 2))
+		person_configure(story_cluster(story), queues[draw(&rng, 3)], "{\"v\":1,\"weight\":20}");
+	if (draw(&rng, 2))
+		add_service(1);
+	for (int i = 3 + draw(&rng, 4); i > 0; i--)
+		add(draw_flood(&rng, queues[i % 3]));
+	for (int64_t ms = 0; ms < STARVED_AFTER_MS + 15 * MINUTE_MS; ms += 3 * MINUTE_MS) {
+		if (draw(&rng, 10) == 0)
+			replace_leader();
+		run_ms(3 * MINUTE_MS);
+		truth_check(story_cluster(story), &looks);
+	}
+	ck_assert_uint_gt(looks, 0);
+	end();
+}
+END_TEST
+
+/* ---- what users are told ---- */
+
+/* Returns what is known about the task. An observer and the leader must agree on it. */
+static struct said_sharing
+ask(uint64_t serial)
+{
+	struct truth truth;
+	char name[24];
+
+	snprintf(name, sizeof name, "t%d", (int)serial);
+	ck_assert(truth_look_sharing(story_cluster(story), &truth));
+	const struct said *said = truth_of(story_cluster(story), &truth, name);
+
+	ck_assert_ptr_nonnull(said);
+	const struct said_sharing sharing = said->observer_sharing;
+
+	ck_assert_str_eq(sharing.text, said->leader_sharing.text);
+	ck_assert_int_eq(sharing.since_ms, said->leader_sharing.since_ms);
+	truth_free(&truth);
+	return sharing;
+}
+
+static void
+expect_sharing(uint64_t serial, const char *text)
+{
+	const struct said_sharing sharing = ask(serial);
+
+	ck_assert_str_eq(sharing.text, text);
+}
+
+START_TEST(shares_are_reported)
+{
+	begin(2, 5);
+	person_configure(story_cluster(story), "second", "{\"v\":1,\"weight\":3}");
+	add_service(1);
+	add((struct flood){ "default", 1, .run_ms = ENDLESS_MS, .count = 5, .only_on = 2 });
+	add((struct flood){ "default", 1, .run_ms = ENDLESS_MS, .count = 3, .only_on = 1 });
+	add((struct flood){ "second", 1, 1, .run_ms = ENDLESS_MS, .count = 1, .only_on = 1 });
+	const uint64_t first = add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 1 });
+	expect_sharing(first, "8 slots");
+	const uint64_t second = add((struct flood){ "second", 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 1 });
+	expect_sharing(first, "8 slots, 75% of slots, due 25%, behind second");
+	expect_sharing(second, "1 slots, 50% of gpu, due 75%");
+	end();
+}
+END_TEST
+
+START_TEST(reservations_are_reported)
+{
+	begin(1, 4);
+	add_service(1);
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 1 });
+	const uint64_t hopeless = add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1 });
+	const uint64_t large = add((struct flood){ "default", 3, .run_ms = MINUTE_MS, .count = 1 });
+	expect_sharing(large, "0 slots");
+	run_ms(PAST_RESERVATION_MS);
+	expect_sharing(hopeless, "0 slots, never beside a service of third");
+	expect_sharing(large, "0 slots, reserves w1, 2 idle, for a task of second");
+
+	const int64_t since_ms = ask(large).since_ms, now_ms = ensemble_time_ms(story_cluster(story)->ensemble);
+	ck_assert(since_ms > now_ms - MINUTE_MS - 5 * SECOND_MS && since_ms < now_ms);
+	run_ms(2 * MINUTE_MS);
+	ck_assert_int_eq(ask(large).since_ms, since_ms);
+	replace_leader();
+	run_ms(MINUTE_MS);
+	expect_sharing(large, "0 slots, reserves w1, 2 idle, for a task of second");
+	end();
+}
+END_TEST
+
+Suite *story_share(void);
+
+Suite *
+story_share(void)
+{
+	Suite *suite = suite_create("share");
+	TCase *tcase = tcase_create("share");
+
+	tcase_set_timeout(tcase, 120);
+	tcase_add_test(tcase, teams_keep_their_shares_across_a_change_of_leader);
+	tcase_add_loop_test(tcase, prefetching_gives_long_tasks_no_more_than_their_share, 0, 2);
+	tcase_add_loop_test(tcase, queues_take_turns_under_a_rate_limit, 0, 2);
+	tcase_add_test(tcase, preemption_follows_the_shares);
+	tcase_add_test(tcase, reservation_avoids_a_worker_with_a_service);
+	tcase_add_loop_test(tcase, no_room_is_kept_beside_a_service, 0, 2);
+	tcase_add_test(tcase, no_worker_with_a_service_is_emptied_for_a_suspect);
+	tcase_add_test(tcase, preemptible_service_makes_room);
+	tcase_add_test(tcase, queue_that_is_ahead_is_not_shut_out);
+	tcase_add_loop_test(tcase, no_task_starves_in_random_floods, 0, test_all() ? 200 : 4);
+	tcase_add_test(tcase, shares_are_reported);
+	tcase_add_test(tcase, reservations_are_reported);
+	suite_add_tcase(suite, tcase);
+	return suite;
+}
