@@ -52,16 +52,18 @@ is_running(const struct starvation *starvation, const struct entry *entry)
 /* ---- the check ---- */
 
 static bool
-fits_beside_services(const struct starvation *starvation, const struct flood *flood, int worker)
+fits(const struct starvation *starvation, const struct flood *flood, int worker)
 {
 	int slots = flood->slots, gpus = flood->gpus;
 
 	for (uint32_t i = 1; i < starvation->count; i++) {
 		const struct entry *entry = &starvation->entries[i];
+		const struct flood *other = &entry->line->flood;
 
-		if (entry->worker == worker && entry->line->flood.service) {
-			slots += entry->line->flood.slots;
-			gpus += entry->line->flood.gpus;
+		if (entry->worker == worker && is_running(starvation, entry) &&
+		    (other->service || other->urgency > flood->urgency)) {
+			slots += other->slots;
+			gpus += other->gpus;
 		}
 	}
 	return (!flood->only_on || flood->only_on == worker) && slots <= starvation->cluster->conf.slots &&
@@ -89,7 +91,7 @@ check_line(struct starvation *starvation, struct line *line, const struct entry 
 	const struct flood *flood = &line->flood, *other = &started->line->flood;
 
 	if (!line->waiting || flood->urgency != other->urgency || strcmp(flood->queue, other->queue) == 0 ||
-	    !fits_beside_services(starvation, flood, started->worker))
+	    !fits(starvation, flood, started->worker))
 		return;
 	if (is_exempt(starvation, line))
 		line->passed_ms = 0;
