@@ -2,15 +2,64 @@
 """One queue cannot starve another. See SHARING A CLUSTER in zkq-queue(1)."""
 import json
 import os
+import time
 import unittest
 
 from harness import stories
-from harness.stories import QUEUE, ROOT, Cluster
+from harness.stories import QUEUE, ROOT, Cluster, Ledger
 
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
 SUBMITTED = "tasks", "inbox", "keys", "classes", "jobs", "requests", "schedules"
 READ_ONLY = [make_acl("world", "anyone", read=True, admin=True)]
+
+
+class Shares(unittest.TestCase):
+    # For each team: the slots of a task, its shortest run time, and enough tasks for a backlog throughout the test.
+    TEAMS = {"long": (1, 30, 400), "short": (1, 2, 4000), "wide": (4, 10, 300)}
+    WORKERS, SLOTS = 3, 4
+    MEASURED_S = 600
+
+    @staticmethod
+    def mean_slots(ledger, team, slots, begin, end):
+        """Returns the mean number of slots that the team's tasks held, from lines with their start and run time."""
+        runs = [(float(line[1]), float(line[2])) for line in ledger.lines() if line[0] == team]
+        return slots * sum(max(0, min(start + run, end) - max(start, begin)) for start, run in runs) / (end - begin)
+
+    @stories.slow
+    def test_three_teams_across_a_change_of_leader(self):
+        """Teams of equal weight with long, short and wide tasks each hold a third of the slots, within a fifth.
+
+        The wide team arrives at a full cluster, so the measurement begins when a worker has been emptied for it.
+        """
+        with Cluster(session_s=stories.SESSION_S) as cluster:
+            ledger = Ledger(cluster.folder)
+            cluster.dispatcher("d1")
+            cluster.dispatcher("d2")
+            for number in range(self.WORKERS):
+                cluster.worker("w%d" % number, self.SLOTS, queues=",".join(self.TEAMS))
+            cluster.ready(self.WORKERS)
+            script = 'echo "$1 $(date +%s.%N) $2" >> "$0"; exec sleep "$2"'
+            for team, (slots, run_s, count) in self.TEAMS.items():
+                self.assertEqual(cluster.zkq("queue", "create", team).returncode, 0)
+                runs = ["%.2f" % (run_s * (1 + i * 7 % 10 / 20)) for i in range(count)]
+                tasks = [{"argv": ["sh", "-c", script, ledger.path, team, run], "cpus": slots} for run in runs]
+                cluster.submit_many(tasks, "-Q", team)
+            cluster.wait(lambda: any(line[0] == "wide" for line in ledger.lines()), 900, "a wide task starts")
+
+            begin = time.time()
+            end = begin + self.MEASURED_S
+            cluster.wait(lambda: time.time() > (begin + end) / 2, self.MEASURED_S, "half of the time has passed")
+            old = cluster.leader()
+            old.kill()
+            cluster.wait(lambda: cluster.leader() not in (None, old), 120, "the other dispatcher leads")
+            cluster.wait(lambda: time.time() > end, self.MEASURED_S, "the time has passed")
+
+            fair = self.WORKERS * self.SLOTS / len(self.TEAMS)
+            held = {team: self.mean_slots(ledger, team, self.TEAMS[team][0], begin, end) for team in self.TEAMS}
+            print("mean slots: " + ", ".join("%s %.2f" % pair for pair in held.items()))
+            for team, slots in held.items():
+                self.assertAlmostEqual(slots, fair, delta=fair / 5, msg="%s: %s" % (team, held))
 
 
 class Sharing(unittest.TestCase):
