@@ -433,6 +433,56 @@ START_TEST(test_waiting_costs_nothing)
 }
 END_TEST
 
+/* Returns the function calls of a round in which one slot of 1,000 workers is free, and this many queues wait. */
+static int64_t
+count_calls_with_queues(int queue_count)
+{
+	static const char queue_names[][QUEUE_NAME_MAX + 1] = { "a", "b", "c" };
+	static struct place_worker places[1000], *row[1000];
+	static const struct labels labels;
+	static const struct amounts none;
+	const struct placing placing = { .need = { .slots = UNIT } };
+	struct round_queue rivals[3];
+	struct round_class kinds[3] = { 0 };
+	struct rng rng;
+	struct round round = {
+		.workers = row, .worker_count = 1000, .rng = &rng, .context = &round, .first = look, .assign = hand_over
+	};
+	struct arena arena = { 0 };
+
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 1000; i++) {
+		places[i] =
+		    (struct place_worker){ .queues = queue_names, .queue_count = 3, .labels = &labels, .all = &none };
+		places[i].load = (struct policy_worker){ .name = "w", .slots = UNIT, .free = UNIT, .weight = 1 };
+		row[i] = &places[i];
+	}
+	for (int i = 0; i < 3; i++) {
+		rivals[i] = (struct round_queue){ .name = queue_names[i], .open = true, .weight = 1 };
+		round_queue_add(&round, &rivals[i]);
+		round_class_add(&rivals[i], &kinds[i]);
+		ck_assert(round_class_set_placing(&kinds[i], &placing));
+		round_add_waiting(&round, &kinds[i], PRIORITY_DEFAULT, i < 2 && i < queue_count ? 1000000 : 0);
+	}
+	ck_assert_int_eq(round_place(&round, &arena), 1000);
+	round_remove_claim(&kinds[0], PRIORITY_DEFAULT, &places[0]);
+	round_add_waiting(&round, &kinds[2], PRIORITY_DEFAULT, queue_count > 2);
+	const int64_t before = calls;
+	ck_assert_int_eq(round_place(&round, &arena), 1);
+	arena_free(&arena);
+	return calls - before;
+}
+
+/* Which workers are contested is not determined again in each round, nor when a third queue gets a task. */
+START_TEST(test_shares_cost_little)
+{
+	const int64_t alone = count_calls_with_queues(1);
+
+	ck_assert_int_lt(count_calls_with_queues(2), alone + alone / 10);
+	ck_assert_int_lt(count_calls_with_queues(3), alone + alone / 10);
+}
+END_TEST
+
 static int tasks_of[5000];
 
 static void
@@ -688,6 +738,7 @@ main(void)
 	tcase_add_test(tcase, test_spread);
 	tcase_add_loop_test(tcase, test_spread_costs_little, 0, 2);
 	tcase_add_test(tcase, test_waiting_costs_nothing);
+	tcase_add_test(tcase, test_shares_cost_little);
 	tcase_add_loop_test(tcase, test_idle_workers_cost_little, POLICY_RANDOM, POLICIES);
 	tcase_add_test(tcase, test_reservation);
 	tcase_add_test(tcase, test_makespan_equals_the_lower_bound);
