@@ -16,7 +16,7 @@ READ_ONLY = [make_acl("world", "anyone", read=True, admin=True)]
 
 class Shares(unittest.TestCase):
     # For each team: the slots of a task, its shortest run time, and enough tasks for a backlog throughout the test.
-    TEAMS = {"long": (1, 30, 400), "short": (1, 2, 4000), "wide": (4, 10, 300)}
+    TEAMS = {"wide": (4, 10, 200), "long": (1, 30, 300), "short": (1, 2, 3000)}
     WORKERS, SLOTS = 3, 4
     MEASURED_S = 600
 
@@ -30,7 +30,7 @@ class Shares(unittest.TestCase):
     def test_three_teams_across_a_change_of_leader(self):
         """Teams of equal weight with long, short and wide tasks each hold a third of the slots, within a fifth.
 
-        The wide team arrives at a full cluster, so the measurement begins when a worker has been emptied for it.
+        The wide team submits first. If it found the cluster full, it would wait five minutes for a reservation.
         """
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
@@ -45,7 +45,7 @@ class Shares(unittest.TestCase):
                 runs = ["%.2f" % (run_s * (1 + i * 7 % 10 / 20)) for i in range(count)]
                 tasks = [{"argv": ["sh", "-c", script, ledger.path, team, run], "cpus": slots} for run in runs]
                 cluster.submit_many(tasks, "-Q", team)
-            cluster.wait(lambda: any(line[0] == "wide" for line in ledger.lines()), 900, "a wide task starts")
+            cluster.wait(lambda: {line[0] for line in ledger.lines()} == set(self.TEAMS), 120, "all teams have started")
 
             begin = time.time()
             end = begin + self.MEASURED_S
