@@ -119,7 +119,8 @@ START_TEST(prefetching_gives_long_tasks_no_more_than_their_share)
 	add((struct flood){ "default", 1, .run_ms = 10 * MINUTE_MS });
 	run_ms(5 * SECOND_MS);
 	expect_slots("default", 3 * SECOND_MS, 2 * conf.workers - 0.1, 2 * conf.workers + 0.1);
-	replace_leader();
+	/* The workers run out of short tasks, so the next leader has seen none end when it first assigns. */
+	actor_freeze(cluster_leader(story_cluster(story)), story_cluster(story)->agenda.now_us + 60 * MINUTE_US);
 	run_ms(conf.session_timeout_ms + 6 * SECOND_MS);
 	expect_slots("default", 3 * SECOND_MS, 2 * conf.workers - 0.1, 2 * conf.workers + 0.1);
 	expect_slots("second", 3 * SECOND_MS, 1.6 * conf.workers, 2 * conf.workers);
@@ -145,8 +146,8 @@ START_TEST(preemption_follows_the_shares)
 {
 	begin(1, 4);
 	add((struct flood){ "third", 1, .run_ms = ENDLESS_MS, .count = 4, .fields = ",\"preemptible\":true" });
-	starvation_add(floods, (struct flood){ "default", 1, .run_ms = ENDLESS_MS, .urgency = 1 });
-	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .urgency = 1 });
+	starvation_add(floods, (struct flood){ "default", 2, .run_ms = ENDLESS_MS, .urgency = 1 });
+	add((struct flood){ "second", 2, .run_ms = ENDLESS_MS, .urgency = 1 });
 	run_ms(2 * MINUTE_MS);
 	expect_slots("default", SECOND_MS, 2, 2);
 	expect_slots("second", SECOND_MS, 2, 2);

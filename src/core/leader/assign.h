@@ -14,6 +14,7 @@ struct assign_rule {
 	 * refill.
 	 */
 	int64_t allowance, allowance_ms;
+	int64_t first_round_ms; /* the latest time for the first round of this leader; 0 = no task was ready yet */
 };
 
 struct assign_worker {
