@@ -2,11 +2,11 @@
 /*
  * Floods a cluster with tasks of several queues, and checks that none starves: no task waits forever while a worker on
  * which it fits keeps starting other queues' tasks of its priority. A task fits if it has room beside the worker's
- * services and its tasks of higher priority. Exempt are tasks that a limit holds back, and tasks behind an older running
- * task of their own queue.
+ * services and its tasks of higher priority. Exempt are tasks that a limit holds back, and tasks behind an older
+ * running task of their own queue.
  *
- * "Forever" is STARVED_AFTER_MS, so tasks other than services must take at most a few minutes. The check knows only what
- * was submitted and what the runners have started. Workers must not fail.
+ * "Forever" is STARVED_AFTER_MS, so tasks other than services must take at most a few minutes. The check knows only
+ * what was submitted and what the runners have started. Workers must not fail.
  */
 #ifndef ZKQ_SIM_STARVATION_H
 #define ZKQ_SIM_STARVATION_H

@@ -16,7 +16,6 @@
 #include <string.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -172,45 +171,6 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 			task_id_format(arena, &announced->task), announced->since_ms };
 	}
 	record->known = list;
-}
-
-/* Returns when a reservation began: now, unless the previous round had it too. */
-static int64_t
-find_beginning_ms(const struct tree *tree, const struct reserved_worker *reserved)
-{
-	for (int i = 0; i < tree->reserved_count; i++)
-		if (strcmp(tree->reserved[i].worker, reserved->worker) == 0 &&
-		    strcmp(tree->reserved[i].task.token, reserved->task.token) == 0)
-			return tree->reserved[i].since_ms;
-	return clock_for_deadlines(tree);
-}
-
-void
-candidate_record_reserved(struct dispatcher *d)
-{
-	const struct round *round = &d->tree->round;
-	struct reserved_worker now[RESERVED_MAX];
-	int count = 0;
-
-	assert(round->reserved_count <= RESERVED_MAX);
-	memset(now, 0, sizeof now);
-	for (int i = 0; i < round->reserved_count; i++) {
-		const struct round_reserved *reserved = &round->reserved[i];
-		const struct task *task = heap_first(class_ready(reserved->line, reserved->priority));
-
-		if (!task || task->segment->seg != reserved->seg || task->seq != reserved->seq)
-			continue; /* the task has just been assigned */
-		snprintf(now[count].worker, sizeof now[count].worker, "%s",
-		    ((const struct worker *)reserved->worker)->key);
-		now[count].task = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
-		now[count].since_ms = find_beginning_ms(d->tree, &now[count]);
-		now[count++].preempting = reserved->preempting;
-	}
-	if (count == d->tree->reserved_count && !memcmp(now, d->tree->reserved, sizeof now))
-		return;
-	memcpy(d->tree->reserved, now, sizeof now);
-	d->tree->reserved_count = count;
-	d->tree->known_due = true;
 }
 
 void

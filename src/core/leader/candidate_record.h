@@ -16,8 +16,6 @@ struct candidate_record_rule {
 
 /* Writes the record if that is due. */
 void candidate_record_run(struct dispatcher *d);
-/* Saves the reservations of the placement round that has just ended, and schedules a write if they have changed. */
-void candidate_record_reserved(struct dispatcher *d);
 /*
  * Returns the part of the record that every dispatcher publishes, whether or not it is the leader. Its strings belong
  * to d.
