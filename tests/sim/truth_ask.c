@@ -179,5 +179,5 @@ truth_is_idle(const struct dispatcher *d)
 {
 	return d->tree->ready && d->rules.fence.number && !d->tree->send_queue && !d->tree->reads_out &&
 	    !d->tree->frozen && !d->tree->place_due && !d->tree->record_due && !d->rules.candidate_record.writing &&
-	    !d->tree->known_due;
+	    !d->tree->known_due && !d->tree->kept_slots;
 }
