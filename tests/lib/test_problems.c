@@ -244,6 +244,53 @@ START_TEST(a_store_that_is_down_or_failing)
 }
 END_TEST
 
+/* Registers the worker w2, on which the command of the last task has exited with 1 four times in a row. */
+static void
+make_failing_worker(void)
+{
+	static const char *const queues[] = { "default" };
+	const struct node task = find_task(id);
+	const struct node worker = node_of_worker(NODE_WORKER, "w2"), assignment = node_assignment("w2", "bbbbbbbb");
+	const struct process_id process = { .host = "host2", .boot = "b", .pid = 1 };
+	struct arena arena = { 0 };
+	struct record record;
+	char path[PATH_BUFFER];
+	const char *why;
+
+	path_write("/zkq", &task, false, path, sizeof path);
+	const struct blob *payload = tree_find(ensemble_tree(ensemble), path)->blob;
+	ck_assert(record_decode(&arena, REC_TASK, payload->data, payload->len, &record, &why));
+	const struct streak streak = { "default", task.task.class_hash, record.task.workload, .failed = STREAK_MIN };
+
+	make_record(&worker,
+	    &(struct record){ .kind = REC_WORKER,
+		.worker = {
+		    .inc = "bbbbbbbb", .r = 1, .slots = 4, .queues = queues, .queue_count = 1, .process = process } });
+	make_record(&assignment,
+	    &(struct record){ .kind = REC_REPORT,
+		.report = { .lost_after_ms = 30000,
+		    .r = 1,
+		    .slots = 4,
+		    .process = process,
+		    .streaks = &streak,
+		    .streak_count = 1 } });
+	make("/zkq/assign/w2.bbbbbbbb/live-1", "");
+	arena_free(&arena);
+}
+
+START_TEST(worker_is_named_while_the_same_command_runs_elsewhere)
+{
+	start_daemons();
+	submit_one();
+	make_failing_worker();
+	ck_assert_str_eq(problems("code"), "");
+	claim(1);
+	ck_assert_str_eq(problems("code subject"), "WorkerFailing:w2");
+	ck_assert_int_eq(invoke("worker.list", "{}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("name failing"), "w1:- w2:default");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -251,5 +298,5 @@ main(void)
 	    only_a_successful_retry_ends_the_problem, a_dismissal_keeps_the_result,
 	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
 	    a_service_is_crashing_until_it_has_run_for_a_minute, a_task_never_gets_its_files, full_queues,
-	    a_lost_worker, a_store_that_is_down_or_failing);
+	    a_lost_worker, a_store_that_is_down_or_failing, worker_is_named_while_the_same_command_runs_elsewhere);
 }

@@ -112,7 +112,7 @@ expect_reason(uint64_t serial, enum reason reason)
 	truth_free(&truth);
 }
 
-/* Like grep without a match. The leader has no reason to read the tasks. */
+/* Like grep without a match. The leader reads a command that keeps failing, to see whether it runs elsewhere. */
 START_TEST(ordinary_exit_codes_do_not_count)
 {
 	begin();
@@ -120,7 +120,7 @@ START_TEST(ordinary_exit_codes_do_not_count)
 	submit(_i, 40, "1");
 	story_run_ms(story, 3000);
 	ck_assert_int_eq(count_starts("w1"), 40);
-	ck_assert(_i == JOB || payload_reads == 0);
+	ck_assert_int_le(payload_reads, _i == SINGLE_TASKS ? 41 : 2);
 	story_end(story);
 }
 END_TEST
@@ -243,11 +243,48 @@ START_TEST(long_task_elsewhere_prevents_trials)
 {
 	begin();
 	conf->broken = "w1";
+	conf->broken_exit = _i < WAYS ? 127 : 1;
 	set_run_time(6 * MINUTE_US);
-	submit(_i, 100, "0");
+	const uint64_t last = submit(_i % WAYS, 100, "0");
 	story_run_ms(story, 5 * 60000);
 	ck_assert_int_le(count_starts("w1"), 10);
+	expect_reason(last, REASON_FAILING);
 	set_run_time(10000);
+	story_end(story);
+}
+END_TEST
+
+/* Each worker in turn sees the other run a task, which must not make them wait for each other. */
+START_TEST(work_that_fails_everywhere_ends_promptly)
+{
+	static const int64_t run_ms[] = { 10, 2000 };
+
+	begin();
+	set_run_time(run_ms[_i / WAYS] * 1000);
+	submit(_i % WAYS, 40, "1");
+	story_run_ms(story, 20 * run_ms[_i / WAYS] + 3000);
+	ck_assert_int_eq(count_starts("w1") + count_starts("w2"), 40);
+	story_end(story);
+}
+END_TEST
+
+/* w2 has prefetched a task of the failing work behind a long task. That claim does not show that the work can run. */
+START_TEST(prefetched_task_elsewhere_does_not_delay_failing_work)
+{
+	begin();
+	conf->command = "short";
+	submit(BATCH, 80, "0");
+	story_drain(story);
+	conf->command = NULL;
+	set_run_time(MINUTE_US);
+	user_submit_fields(user, 1, false, "\"on\":\"w2\"");
+	story_run_ms(story, 100);
+	set_run_time(10000);
+	conf->command = "work";
+	story_forget(story);
+	submit(_i, 200, "1");
+	story_run_ms(story, 10000);
+	ck_assert_int_eq(count_starts("w1"), 200);
 	story_end(story);
 }
 END_TEST
@@ -269,7 +306,9 @@ story_health(void)
 	tcase_add_test(tcase, tasks_that_also_fail_elsewhere_do_not_wait);
 	tcase_add_loop_test(tcase, different_commands_are_counted_separately, 0, JOB);
 	tcase_add_test(tcase, retries_with_ordinary_exit_codes_are_not_delayed);
-	tcase_add_loop_test(tcase, long_task_elsewhere_prevents_trials, 0, WAYS);
+	tcase_add_loop_test(tcase, long_task_elsewhere_prevents_trials, 0, 2 * WAYS);
+	tcase_add_loop_test(tcase, work_that_fails_everywhere_ends_promptly, 0, 2 * WAYS);
+	tcase_add_loop_test(tcase, prefetched_task_elsewhere_does_not_delay_failing_work, 0, WAYS);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -12,5 +12,8 @@ struct worker;
 
 /* Adds and removes lines as the reports require, and reads the commands of tasks where they are needed. */
 void workload_run(struct tree *tree);
-/* Returns whether a streak in the worker's report has reached its limit with failures that count against the worker. */
+/*
+ * Returns whether a streak in the worker's report has reached its limit with failures that count against the worker:
+ * they are abnormal, or the workload has succeeded on another worker, or it is running on one that does better.
+ */
 bool workload_blames(const struct tree *tree, const struct worker *worker, const struct streak *streak);
