@@ -258,6 +258,29 @@ START_TEST(queue_settings)
 }
 END_TEST
 
+START_TEST(queue_max_priority_setting)
+{
+	ck_assert_str_eq(list("queue.list", "max_priority"), "9");
+	OK("queue.set", "{'queue':'default','max_priority':0}");
+	OK("queue.set", "{'queue':'default','weight':2}");
+	OK("queue.create", "{'queue':'limited','max_priority':4}");
+	OK("queue.create", "{'queue':'plain'}");
+	make("/zkq/queues/written", "{\"v\":1,\"weight\":3}");
+	OK("queue.create", "{'queue':'written','max_priority':5}");
+	ck_assert_str_eq(list("queue.list", "max_priority weight"), "0:2 4:1 9:1 5:3");
+	ck_assert_ptr_null(strstr(data_of("/zkq/queues/plain"), "max_priority"));
+
+	/* A task keeps the priority that it has requested. */
+	submit_json("'priority':7");
+	ck_assert_str_eq(list("task.list", "priority"), "7");
+
+	OK("queue.set", "{'queue':'default','max_priority':9}");
+	ck_assert_ptr_null(strstr(data_of("/zkq/queues/default"), "max_priority"));
+	ck_assert_int_eq(invoke("queue.set", "{'queue':'default','max_priority':10}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("queue.set", "{'queue':'default','max_priority':-1}"), ZKQ_EREQUEST);
+}
+END_TEST
+
 /* A queue that a user has begun by hand is completed, unless it may have had tasks. */
 START_TEST(manually_created_queue_is_completed)
 {
@@ -374,6 +397,6 @@ main(void)
 	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
 	    worker_marked_unhealthy_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
 	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
-	    manually_created_queue_is_completed, queue_pause_with_an_end, repeated_pause_does_not_undo_a_resume,
-	    queue_deletion, failed_deletion_is_not_reported_as_requested);
+	    queue_max_priority_setting, manually_created_queue_is_completed, queue_pause_with_an_end,
+	    repeated_pause_does_not_undo_a_resume, queue_deletion, failed_deletion_is_not_reported_as_requested);
 }

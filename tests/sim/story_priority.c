@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "small.h"
+
+#include "core/placement/round.h"
 #include "core/tree/kept_slot.h"
 #include "story.h"
 
@@ -242,6 +245,183 @@ START_TEST(slot_is_kept_for_a_limited_time)
 }
 END_TEST
 
+/* ---- queues that limit priorities ---- */
+
+/* Limits the priorities of the queue "default". */
+static void
+limit_priority(int most)
+{
+	char settings[64];
+
+	snprintf(settings, sizeof settings, "{\"v\":1,\"max_priority\":%d}", most);
+	person_configure(cluster, "default", settings);
+	story_run_ms(story, 100);
+}
+
+/* Occupies one slot for TASK_MS, so that the tasks that are submitted next must wait. */
+static void
+occupy_slot(void)
+{
+	submit(0, "second", 5, 1, "");
+}
+
+static void
+submit_to_inbox(void)
+{
+	const uint64_t serial = ++cluster->next_serial;
+	char task[64];
+
+	snprintf(task, sizeof task, "{\"argv\":[\"S%d\"],\"priority\":9}", (int)serial);
+	person_make(cluster, SIM_ROOT "/queues/default/inbox/t-0000000000", task);
+	name_tasks(serial, 'a');
+}
+
+enum attempt_to_outrank {
+	BY_SUBMITTING,
+	BY_JOB,
+	BY_UPDATE,
+	BY_INBOX,
+	BY_PINNING,
+	BY_MIGRATING,
+	BY_HOOK,
+	BY_CHANGE_OF_LEADER,
+	ATTEMPTS_TO_OUTRANK
+};
+
+START_TEST(limited_queue_outranks_no_other)
+{
+	begin(1);
+	limit_priority(4);
+	if (_i == BY_HOOK)
+		submit(0, "default", 5, 1, ",\"on_end\":\"true\"");
+	else
+		occupy_slot();
+	if (_i == BY_SUBMITTING || _i == BY_CHANGE_OF_LEADER)
+		submit('a', "default", 9, 1, "");
+	else if (_i == BY_JOB)
+		submit_job('a', "{'stages':[{'numbers':'1','task':{" URGENT "}}]}");
+	else if (_i == BY_UPDATE)
+		ck_assert(user_update(user, submit('a', "default", 1, 1, ""), 9, -1));
+	else if (_i == BY_INBOX)
+		submit_to_inbox();
+	else if (_i == BY_PINNING)
+		submit('a', "default", 9, 1, ",\"on\":\"w1\"");
+	else if (_i == BY_MIGRATING)
+		ck_assert(user_migrate(user, submit('a', "default", 9, 1, ""), "w1"));
+	submit('b', "second", 5, 2, "");
+	submit('l', "second", 3, 1, "");
+	if (_i == BY_CHANGE_OF_LEADER)
+		actor_stop(story_leader(story));
+	story_run_ms(story, 2 * TASK_MS);
+	ck_assert_str_eq(start_order(), "bb");
+	expect_order(_i == BY_HOOK ? "bbl" : "bbal");
+}
+END_TEST
+
+START_TEST(priorities_above_the_limit_order_the_queue_itself)
+{
+	begin(1);
+	limit_priority(4);
+	occupy_slot();
+	submit('4', "default", 4, 1, "");
+	submit('6', "default", 6, 2, ",\"group\":\"anna\"");
+	submit('7', "default", 7, 1, "");
+	submit('9', "default", 9, 2, ",\"group\":\"bert\"");
+	submit('8', "default", 8, 1, ",\"where\":\"worker==w1\"");
+	expect_order("9987664");
+}
+END_TEST
+
+START_TEST(limit_applies_to_waiting_and_running_tasks)
+{
+	begin(1);
+	submit('a', "default", 9, 4, "");
+	submit('b', "second", 5, 2, "");
+	limit_priority(4);
+	story_run_ms(story, TASK_MS);
+	limit_priority(9);
+	expect_order("abaaab");
+}
+END_TEST
+
+/* The limit is the priority of the other queue, so the queues share the slots as equals. */
+START_TEST(limited_queue_shares_with_equal_priorities)
+{
+	begin(4);
+	limit_priority(5);
+	submit('a', "default", 9, 40, "");
+	submit('b', "second", 5, 40, "");
+	story_run_ms(story, 2 * TASK_MS);
+	story_forget(story);
+	story_run_ms(story, 5 * TASK_MS);
+	int others = 0;
+
+	for (const char *letter = start_order(); *letter; letter++)
+		others += *letter == 'b';
+	ck_assert_int_eq(others, 10);
+	story_end(story);
+}
+END_TEST
+
+/* The pipeline has no claim on the slot against a higher priority, but it has against its own queue. */
+START_TEST(limited_pipeline_keeps_its_slot)
+{
+	static const char *const orders[] = { "HHHll", "HHHll", "HllHH" };
+
+	begin(1);
+	limit_priority(4);
+	submit_job('H', PIPELINE);
+	submit('l', _i ? "second" : "default", _i == 1 ? 3 : 5, 2, "");
+	expect_order(orders[_i]);
+}
+END_TEST
+
+START_TEST(limit_decides_preemption)
+{
+	begin(1);
+	limit_priority(4);
+	set_run_time(4 * PREEMPT_AFTER_MS);
+	if (_i)
+		submit('a', "default", 9, 1, ",\"preemptible\":true");
+	submit('b', "second", 5, 1, ",\"preemptible\":true");
+	if (!_i)
+		submit('a', "default", 9, 1, "");
+	expect_order(_i ? "aba" : "ba");
+}
+END_TEST
+
+/* The tasks are so short that the worker holds many of both queues, and chooses among them itself. */
+START_TEST(prefetched_tasks_obey_the_limit)
+{
+	begin(1);
+	limit_priority(_i ? 5 : 4);
+	set_run_time(10);
+	for (int i = 0; i < 6; i++)
+		submit('a', "default", 9 - i % 2, 250, "");
+	story_run_ms(story, 1000);
+	const uint64_t other = submit('b', "second", 5, 1, "");
+	story_run_ms(story, 3000);
+	ck_assert_str_eq(user_knows(user, other), "done");
+	ck_assert_uint_lt(strlen(start_order()), 1000);
+	story_end(story);
+}
+END_TEST
+
+/* A pinned task and a reservation must not each hold a part of the worker, and wait for the other. */
+START_TEST(limited_pinned_task_and_reservation_both_start)
+{
+	begin(2);
+	limit_priority(4);
+	set_run_time(RESERVE_AFTER_MS + 60000);
+	occupy_slot();
+	set_run_time(TASK_MS);
+	submit('W', "second", _i ? 5 : 3, 1, ",\"cpus\":2");
+	story_run_ms(story, RESERVE_AFTER_MS + 40000);
+	submit('p', "default", 0, 1, ",\"on\":\"w1\"");
+	expect_order(_i ? "Wp" : "pW");
+}
+END_TEST
+
 Suite *story_priority(void);
 
 Suite *
@@ -256,6 +436,14 @@ story_priority(void)
 	tcase_add_test(tcase, successor_keeps_resources);
 	tcase_add_loop_test(tcase, slot_is_not_kept_for_a_successor_that_cannot_start, 0, 2);
 	tcase_add_test(tcase, slot_is_kept_for_a_limited_time);
+	tcase_add_loop_test(tcase, limited_queue_outranks_no_other, 0, ATTEMPTS_TO_OUTRANK);
+	tcase_add_test(tcase, priorities_above_the_limit_order_the_queue_itself);
+	tcase_add_test(tcase, limit_applies_to_waiting_and_running_tasks);
+	tcase_add_test(tcase, limited_queue_shares_with_equal_priorities);
+	tcase_add_loop_test(tcase, limited_pipeline_keeps_its_slot, 0, 3);
+	tcase_add_loop_test(tcase, limit_decides_preemption, 0, 2);
+	tcase_add_loop_test(tcase, prefetched_tasks_obey_the_limit, 0, 2);
+	tcase_add_loop_test(tcase, limited_pinned_task_and_reservation_both_start, 0, 2);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -1243,6 +1243,7 @@ START_TEST(invalid_placement_options)
 		{ REC_QUEUE, "{\"weight\":0}" },
 		{ REC_QUEUE, "{\"weight\":1001}" },
 		{ REC_QUEUE, "{\"limit\":-1}" },
+		{ REC_QUEUE, "{\"max_priority\":10}" },
 		{ REC_QUEUE, "{\"policy\":7}" },
 		{ REC_WORKER, "{\"inc\":\"abcdefgh\",\"labels\":{\"a\":7}}" },
 		{ REC_WORKER, "{\"inc\":\"abcdefgh\",\"labels\":{\"A\":\"\"}}" },

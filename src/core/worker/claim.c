@@ -56,6 +56,7 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	claim->node.range_size = node->range_size;
 	claim->node.range_index = node->range_index;
 	claim->seen_ms = worker->now_ms;
+	claim->priority = node->task.priority;
 	claim->state = state;
 	claim->has_retry = node->run > 1;
 	claim->retry = node->run > 1 ? READ_NOT : READ_COMPLETE;

@@ -55,6 +55,7 @@ struct claim {
 	uint32_t listed_in; /* number of the last listing that contained the claim */
 	bool forgotten;     /* ZooKeeper was restored, and no listing has contained the claim since */
 	int64_t seen_ms;
+	int priority;    /* that of the task, but at most the limit of its queue once that has been read (fetch.c) */
 	uint32_t passed; /* value of worker.starting.round when failure_streak_may_start() last held the claim back */
 	int64_t started_ms; /* when the attempt started; 0 = not yet, or before the coordinator restarted */
 

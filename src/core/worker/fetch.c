@@ -44,6 +44,18 @@ read_shared(struct worker *worker, struct claim *claim)
 	plan_get(worker->plan, TAG_BATCH, shared->id, node_job(NODE_JOB_DATA, shared->queue, job), REC_JOB_DATA, false);
 }
 
+/* Applies the queue's limit on priorities. The task would otherwise overtake the prefetched tasks of other queues. */
+static void
+limit_priority(struct worker *worker, struct claim *claim)
+{
+	const int most = queue_hooks_max_priority(worker, claim->node.queue);
+
+	if (claim->priority <= most)
+		return;
+	claim->priority = most;
+	worker->claims.mixed_priorities = true;
+}
+
 /*
  * Advances a SEEN claim once all its data has been read. It becomes READY, unless its task is missing, invalid or too
  * large for this worker.
@@ -80,6 +92,7 @@ check_complete(struct worker *worker, struct claim *claim)
 		claim_set_finish_action(worker, claim, LEAVE_DONE);
 		return;
 	}
+	limit_priority(worker, claim); /* the record of the queue was requested before the payload */
 	claim_move(worker, claim, CLAIM_READY);
 	order_execute(worker, claim);
 	if (claim->state == CLAIM_READY && !capacity_suffices(worker, &claim->class->need)) {
@@ -359,9 +372,13 @@ fetch_drive(struct worker *worker)
 		int count = 0;
 
 		worker->reading.wanted = false;
-		for (int i = 0; i < worker->claims.count; i++)
-			if (needs_read(worker->claims.list[i]))
-				wanted[count++] = worker->claims.list[i];
+		for (int i = 0; i < worker->claims.count; i++) {
+			if (!needs_read(worker->claims.list[i]))
+				continue;
+			/* Otherwise free slots would wait for the claim while it is read (start.c). */
+			limit_priority(worker, worker->claims.list[i]);
+			wanted[count++] = worker->claims.list[i];
+		}
 		qsort(wanted, (size_t)count, sizeof(struct claim *), compare_by_start);
 		for (int i = 0; i < count; i++) {
 			if (worker->reading.busy >= READS_MAX) {

@@ -31,6 +31,7 @@ queue_hooks_known(struct worker *worker, const char *queue)
 	if (!known) {
 		known = xcalloc(1, sizeof *known);
 		strcpy(known->queue, queue);
+		known->max_priority = PRIORITY_MAX;
 		step_add(&worker->queue_hooks.list, &worker->queue_hooks.count, &worker->queue_hooks.room, known);
 	}
 	if (!known->reading && worker->now_ms >= known->valid_until_ms && step_due(worker, worker->reading.at_ms)) {
@@ -49,6 +50,14 @@ queue_hooks_of(const struct worker *worker, const char *queue)
 	return known ? known->hooks : NULL;
 }
 
+int
+queue_hooks_max_priority(const struct worker *worker, const char *queue)
+{
+	const struct queue_hooks *known = find_queue(worker, queue);
+
+	return known ? known->max_priority : PRIORITY_MAX;
+}
+
 void
 queue_hooks_reply(struct worker *worker, const struct zk_reply *reply)
 {
@@ -62,6 +71,8 @@ queue_hooks_reply(struct worker *worker, const struct zk_reply *reply)
 	}
 	arena_free(&known->arena);
 	known->hooks = reply->rc == RC_OK && !reply->bad ? hooks_copy(&known->arena, &reply->record.queue.hooks) : NULL;
+	if (reply->rc == RC_OK && !reply->bad)
+		known->max_priority = queue_max_priority(&reply->record.queue);
 	if (reply->rc != RC_OK)
 		known->valid_until_ms = worker->now_ms + UNWATCHED_MS;
 }

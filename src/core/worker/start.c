@@ -26,6 +26,17 @@ is_notification(const struct claim *claim)
 }
 
 /*
+ * Returns whether a claim has an older task of the same class and requested priority. A priority above the queue's
+ * limit does not count here: a stream of such tasks could keep the head of the line, and other queues would wait.
+ */
+static bool
+is_older_alike(const struct claim *claim, const struct claim *other)
+{
+	return claim->class == other->class && claim->node.task.priority == other->node.task.priority &&
+	    task_order(claim->node.seg, &claim->node.task, other->node.seg, &other->node.task) < 0;
+}
+
+/*
  * Returns the next READY claim to try, or NULL. Classes and claims that were skipped in this round are ignored. The
  * highest priority wins, then the class with the lowest claim number, then the oldest task of that class. Age does not
  * count between classes: the leader has already ordered them, and older tasks that arrive later must not keep
@@ -48,9 +59,8 @@ next_start(const struct worker *worker, int *from)
 		if (claim->class->passed == worker->starting.round || claim->passed == worker->starting.round ||
 		    (worker->draining && !claim_is_exempt(worker, &claim->node)) || is_notification(claim))
 			continue;
-		if (!best || claim->node.task.priority > best->node.task.priority ||
-		    (claim->node.task.priority == best->node.task.priority && claim->class == best->class &&
-			task_order(claim->node.seg, &claim->node.task, best->node.seg, &best->node.task) < 0))
+		if (!best || claim->priority > best->priority ||
+		    (claim->priority == best->priority && is_older_alike(claim, best)))
 			best = claim;
 	}
 	return best;
@@ -71,7 +81,7 @@ must_yield(struct worker *worker, const struct claim *claim)
 		return false;
 	/* Skip the scan if possible, because it runs for every start and there can be thousands of claims. */
 	for (int i = 0; worker->claims.mixed_priorities && i < worker->claims.count; i++) {
-		int priority = worker->claims.list[i]->node.task.priority;
+		int priority = worker->claims.list[i]->priority;
 
 		if (worker->claims.list[i]->state == CLAIM_SEEN && priority > reading)
 			reading = priority;
@@ -82,7 +92,7 @@ must_yield(struct worker *worker, const struct claim *claim)
 		worker->starting.urgent_until_ms = 0;
 	else if (!worker->starting.urgent_until_ms)
 		worker->starting.urgent_until_ms = worker->now_ms + URGENT_READ_MS;
-	return reading > claim->node.task.priority && !step_due(worker, worker->starting.urgent_until_ms);
+	return reading > claim->priority && !step_due(worker, worker->starting.urgent_until_ms);
 }
 
 /* Returns the capacity that the claim takes. A no-op takes none, so all waiting no-ops start while any slot is free. */

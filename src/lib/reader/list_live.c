@@ -118,7 +118,7 @@ add_queue(struct candidates *candidates, const struct queue *queue)
 			for (uint32_t k = 0; k < segments[i]->task_count; k++) {
 				const struct task *task = segments[i]->tasks[k];
 
-				if (task->priority == priority && may_match(&candidates->list->filter, task))
+				if (task->requested_priority == priority && may_match(&candidates->list->filter, task))
 					add_candidate(candidates, task);
 			}
 	free(segments);

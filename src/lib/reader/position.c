@@ -98,17 +98,26 @@ count_in_order(const struct task *task, const struct task *other, struct positio
 		position->behind++;
 }
 
+/* Counts a task of the same queue and priority. The queue may have limited their priorities to the same value. */
+static void
+count_in_line(const struct task *task, const struct task *other, struct position *position)
+{
+	if (other->requested_priority > task->requested_priority)
+		position->higher++;
+	else if (other->requested_priority < task->requested_priority)
+		position->behind++;
+	else if (other->class->round.group == task->class->round.group) /* different groups take turns */
+		count_in_order(task, other, position);
+}
+
 static void
 count_in_queue(const struct task *task, const struct class *other, struct position *position)
 {
 	for (int priority = PRIORITY_MIN; priority < task->priority; priority++)
 		position->behind += other->round.waiting[priority];
-	/* Groups take turns, so the order between them does not matter. */
-	if (other->round.group != task->class->round.group)
-		return;
 	for (const struct round_line *line = other->round.lines; line; line = line->next)
 		for (uint32_t i = 0; i < class_ready(line, task->priority)->count; i++)
-			count_in_order(task, class_ready(line, task->priority)->items[i], position);
+			count_in_line(task, class_ready(line, task->priority)->items[i], position);
 }
 
 static void
