@@ -52,7 +52,7 @@ enum observed {
 enum observed observer_result(const struct observer *observer);
 /*
  * Returns the tree that was read, which the observer owns. After observer_evaluate(), the limits and reservations are
- * those of the evaluated round.
+ * those of the evaluated round, and the shares of the queues are known (tree/sharing.h).
  */
 struct tree *observer_tree(struct observer *observer);
 /* Returns why the task waits. May be called only from the ask() callback of observer_evaluate(). */

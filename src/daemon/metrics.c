@@ -72,6 +72,12 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Maximum number of waiting tasks in the queue." },
 	[METRIC_SLOTS_WANTED] = { "zkq_queue_slots_wanted", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Additional slots that the tasks of the queue could use now." },
+	[METRIC_QUEUE_SLOTS_USED] = { "zkq_queue_slots_used", METRIC_GAUGE, OF_LEADER, { "queue" },
+	    "Slots that the running tasks of the queue take." },
+	[METRIC_SHARE] = { "zkq_queue_share_ratio", METRIC_GAUGE, OF_LEADER, { "queue" },
+	    "Part that the queue holds of the workers for which several queues wait; see zkq-sharing(7)." },
+	[METRIC_SHARE_DUE] = { "zkq_queue_share_due_ratio", METRIC_GAUGE, OF_LEADER, { "queue" },
+	    "Part of those workers that is due to the queue by its weight; 0 if it does not compete for them." },
 	[METRIC_BUDGET_USED] = { "zkq_queue_budget_used_ratio", METRIC_GAUGE, OF_LEADER, { "queue", "account" },
 	    "Used part of the memory that the queue can get for tasks, keys, random_keys or schedules; at 1, it "
 	    "refuses more." },

@@ -74,6 +74,9 @@ add_queue(void *context, const struct queue_view *view)
 		return;
 	}
 	other->paused = other->paused && view->paused;
+	other->slots_used += view->slots_used;
+	other->share += view->share;
+	other->share_due += view->share_due;
 	if (view->oldest_ms > other->oldest_ms)
 		other->oldest_ms = view->oldest_ms;
 	for (int account = 0; account < ACCOUNTS; account++)
@@ -97,6 +100,12 @@ collect_queues(const struct queues *queues, struct metrics *metrics)
 		metrics_add(metrics, METRIC_OLDEST, q->oldest_ms > 0 ? (double)q->oldest_ms / 1000 : 0, q->name, NULL);
 	for (q = first; q < end; q++)
 		metrics_add(metrics, METRIC_PAUSED, q->paused, q->name, NULL);
+	for (q = first; q < end; q++)
+		metrics_add(metrics, METRIC_QUEUE_SLOTS_USED, q->slots_used, q->name, NULL);
+	for (q = first; q < end; q++)
+		metrics_add(metrics, METRIC_SHARE, q->share, q->name, NULL);
+	for (q = first; q < end; q++)
+		metrics_add(metrics, METRIC_SHARE_DUE, q->share_due, q->name, NULL);
 	for (q = first; q < end; q++)
 		for (int account = 0; account < ACCOUNTS; account++)
 			metrics_add(metrics, METRIC_BUDGET_USED, q->used_percent[account] / 100.0, q->name,

@@ -504,6 +504,97 @@ START_TEST(shares_of_queues)
 }
 END_TEST
 
+#define LEADER_1_0 "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true,\"version\":\"1.0.0\"}"
+
+/* The queue "default" has all four slots, and both queues have a waiting task. "id" is that of "default". */
+static void
+begin_contest(const char *render_settings)
+{
+	make_queue("render", render_settings);
+	worker_renders = true;
+	start_cluster();
+	worker_renders = false;
+	for (uint32_t run = 1; run <= 4; run++) {
+		submit_one();
+		claim(run);
+	}
+	ck_assert_int_eq(invoke("task.submit", "{'queue':'render','tasks':[{'argv':['x']}]}"), ZKQ_OK);
+	submit_one();
+}
+
+START_TEST(explains_the_share_that_a_task_waits_for)
+{
+	static const char members[] = "reason share share_due next_queue.name next_queue.share next_queue.share_due";
+
+	begin_contest("{\"v\":1,\"weight\":3}");
+	ck_assert_str_eq(explain(id, members), "NoSlot:1:0.25:render:0:0.75");
+	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("name slots_used share share_due"), "default:4:1:0.25 render:0:0:0.75");
+
+	/* What the queues hold is still true under an old leader, but that leader does not decide by it. */
+	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADER_1_0, 0), RC_OK);
+	ck_assert_str_eq(explain(id, members), "NoSlot:1:0.25:-:-:-");
+
+	ck_assert_int_eq(invoke("queue.pause", "{'queue':'render'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("slots_used share"), "4:- 0:-");
+}
+END_TEST
+
+START_TEST(explains_a_limited_priority)
+{
+	char urgent[ZKQ_ID_SIZE];
+
+	begin_contest("{\"v\":1}");
+	ck_assert_int_eq(invoke("queue.set", "{'queue':'default','max_priority':4}"), ZKQ_OK);
+	submit_kept("'priority':9", urgent);
+	ck_assert_str_eq(explain(urgent, "reason priority max_priority higher behind"), "Priority:9:4:1:1");
+	submit_json("'priority':4");
+	ck_assert_str_eq(explain(id, "max_priority higher"), "-:3");
+	submit_json("'priority':0,'on':'w1'");
+	ck_assert_str_eq(explain(id, "max_priority higher"), "4:4");
+
+	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADER_1_0, 0), RC_OK);
+	ck_assert_str_eq(explain(urgent, "priority max_priority higher"), "9:-:0");
+	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("max_priority"), "4 9");
+}
+END_TEST
+
+START_TEST(explains_a_reservation)
+{
+	char running[ZKQ_ID_SIZE], wide[ZKQ_ID_SIZE], leader[300];
+
+	start_cluster();
+	submit_kept("", running);
+	claim(1);
+	submit_kept("'cpus':4", wide);
+	submit_one();
+	snprintf(leader, sizeof leader,
+	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true,\"reserved\":{\"w1.abcdefgh\":\"%s\"}}",
+	    wide);
+	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, leader, 0), RC_OK);
+	check_reason(id, "Reserved");
+	ck_assert_str_eq(explained("workers", "reserved_for"), wide);
+	ck_assert_str_eq(explain(wide, "reservation.worker reservation.since"), "w1:-");
+	ck_assert_str_eq(items_as("reservation.waits_for"), running);
+}
+END_TEST
+
+START_TEST(explains_that_services_leave_no_room)
+{
+	char service[ZKQ_ID_SIZE];
+
+	start_cluster();
+	submit_kept("'restart':'always'", service);
+	claim(1);
+	submit_json("'cpus':4");
+	ck_assert_str_eq(explain(id, "reserve_at"), "-");
+	check_contains(items_as("remedy"), "does not fit beside the services");
+	check_contains(items_as("remedy"), service);
+}
+END_TEST
+
 /* Only one of the tasks that wait for a free mutex can start, and no worker is reserved for the others. */
 START_TEST(free_mutex)
 {
@@ -648,6 +739,8 @@ main(void)
 	    complete_id_is_not_searched_for, many_tasks, chunks_share_a_snapshot, later_chunk_is_outside_the_snapshot,
 	    task_ends_while_it_is_read, range_claim, lookup_by_inbox_name, implausible_reports,
 	    explains_outcome_of_worker_loss, position_and_workers, explains_why_a_worker_does_not_match,
-	    competing_tasks, order_in_a_queue, shares_of_queues, free_mutex, conditions_and_requests, invalid_holds,
-	    move_of_a_running_task, explains_preemption, limits_and_spread, draining_worker);
+	    competing_tasks, order_in_a_queue, shares_of_queues, explains_the_share_that_a_task_waits_for,
+	    explains_a_limited_priority, explains_a_reservation, explains_that_services_leave_no_room, free_mutex,
+	    conditions_and_requests, invalid_holds, move_of_a_running_task, explains_preemption, limits_and_spread,
+	    draining_worker);
 }

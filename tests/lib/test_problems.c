@@ -2,6 +2,7 @@
 /* The list of problems. test_view.c has those of schedules. */
 #include "config.h"
 
+#include "codec/time.h"
 #include "lib/reader/retry_key.h"
 #include "tests/lib/fixture.h"
 
@@ -291,6 +292,62 @@ START_TEST(worker_is_named_while_the_same_command_runs_elsewhere)
 }
 END_TEST
 
+START_TEST(a_task_never_fits_beside_the_services)
+{
+	char service[ZKQ_ID_SIZE];
+
+	start_daemons();
+	submit_json("'restart':'always','preemptible':true");
+	strcpy(service, id);
+	claim(1);
+	submit_json("'cpus':3");
+	submit_json("'cpus':4,'priority':6");
+	ck_assert_str_eq(problems("code"), "");
+	submit_json("'name':'wide','cpus':4");
+	ck_assert_str_eq(problems("code subject count"), "NoMatch:wide:1");
+	ck_assert_ptr_nonnull(strstr(problems("detail"), service));
+	submit_json("'name':'pinned','cpus':4,'on':'w1'");
+	ck_assert_str_eq(problems("code subject"), "NoMatch:wide NoMatch:pinned");
+}
+END_TEST
+
+/* Makes the leader publish that w1 has been reserved for the task. minutes < 0 omits the time, like version 1.0. */
+static void
+publish_reservation(const char *task, int minutes)
+{
+	char since[25], record[400];
+
+	time_write(link_wall_ms() - minutes * 60000LL, since);
+	snprintf(record, sizeof record,
+	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true,\"reserved\":{\"w1.abcdefgh\":\"%s\"},"
+	    "\"%s\":{\"w1.abcdefgh\":\"%s\"}}",
+	    task, minutes < 0 ? "ignored" : "reserved_since", since);
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/candidates/00000000000000000000000000000000-n_0000000001", record, 0),
+	    RC_OK);
+}
+
+START_TEST(a_reservation_keeps_slots_idle)
+{
+	char wide[ZKQ_ID_SIZE];
+
+	start_daemons();
+	submit_json("'name':'endless'");
+	claim(1);
+	submit_json("'cpus':4");
+	strcpy(wide, id);
+	submit_json("'cpus':4");
+	publish_reservation(wide, 61);
+	ck_assert_str_eq(problems("code"), ""); /* no other task could use the idle slots */
+	submit_one();
+	ck_assert_str_eq(problems("code subject"), "ReservationStalled:endless");
+	ck_assert_ptr_nonnull(strstr(problems("detail"), wide));
+	publish_reservation(wide, 59);
+	ck_assert_str_eq(problems("code"), "");
+	publish_reservation(wide, -1);
+	ck_assert_str_eq(problems("code"), "");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -298,5 +355,6 @@ main(void)
 	    only_a_successful_retry_ends_the_problem, a_dismissal_keeps_the_result,
 	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
 	    a_service_is_crashing_until_it_has_run_for_a_minute, a_task_never_gets_its_files, full_queues,
-	    a_lost_worker, a_store_that_is_down_or_failing, worker_is_named_while_the_same_command_runs_elsewhere);
+	    a_lost_worker, a_store_that_is_down_or_failing, worker_is_named_while_the_same_command_runs_elsewhere,
+	    a_task_never_fits_beside_the_services, a_reservation_keeps_slots_idle);
 }

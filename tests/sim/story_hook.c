@@ -56,15 +56,21 @@ on_commit(void *context, struct actor *actor)
 }
 
 static void
-begin(void)
+begin_as_configured(void)
 {
-	story_conf(&conf);
-	conf.task_min_us = conf.task_max_us = 100000;
 	story = story_begin(&conf);
 	cluster = story_cluster(story);
 	cluster->on_commit = on_commit;
 	user = story_actor(story, "s1");
 	seen_count = 0;
+}
+
+static void
+begin(void)
+{
+	story_conf(&conf);
+	conf.task_min_us = conf.task_max_us = 100000;
+	begin_as_configured();
 }
 
 static void
@@ -485,6 +491,37 @@ START_TEST(task_without_a_worker_is_reported)
 }
 END_TEST
 
+/* A task that fits beside no service is reported. A reservation that keeps slots idle is a problem without an alert. */
+START_TEST(task_without_room_is_reported_only_beside_a_service)
+{
+	struct arena problems = { 0 };
+
+	story_conf(&conf);
+	conf.workers = 1;
+	conf.slots = 2;
+	conf.task_min_us = conf.task_max_us = 120 * MINUTE_US;
+	begin_as_configured();
+	person_configure(cluster, "default", "{\"v\":1," NOTIFY "}");
+	user_submit_fields(user, 1, false, _i ? "\"restart\":\"always\"" : "\"name\":\"endless\"");
+	story_run_ms(story, 1000);
+	cluster->conf.task_min_us = cluster->conf.task_max_us = SECOND_US;
+	user_submit_fields(user, 1, false, "\"cpus\":2");
+	story_run_ms(story, 10 * 60000);
+	user_submit_fields(user, 1, false, "\"name\":\"small\"");
+	story_run_ms(story, 60 * 60000);
+	struct actor *leader = cluster_leader(cluster);
+	const struct problem *problem = dispatcher_problems(actor_dispatcher(leader), actor_now_ms(leader), &problems);
+
+	ck_assert(problem && !problem->next);
+	ck_assert_str_eq(problem_code_word(problem->code), _i ? "NoMatch" : "ReservationStalled");
+	ck_assert_int_eq(count_events("mailto:a"), _i);
+	ck_assert(user_cancel(user, 1));
+	story_run_ms(story, 100000);
+	arena_free(&problems);
+	end();
+}
+END_TEST
+
 static int
 count_running(void)
 {
@@ -871,6 +908,7 @@ story_hook(void)
 	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);
 	tcase_add_test(tcase, store_without_an_instance_is_reported);
 	tcase_add_test(tcase, task_without_a_worker_is_reported);
+	tcase_add_loop_test(tcase, task_without_room_is_reported_only_beside_a_service, 0, 2);
 	tcase_add_test(tcase, notifications_run_beyond_the_slots);
 	tcase_add_loop_test(tcase, full_digest_counts, 0, 2);
 	tcase_add_loop_test(tcase, newer_message_replaces_undelivered_one, 0, 2);

@@ -67,7 +67,7 @@ print_position(const json_t *task)
 
 	if (is_first(task))
 		print_out("first");
-	else if (get_string(task, "to"))
+	else if (get_string(task, "to") && get_count(task, "higher") == 0)
 		print_out("%lld other task%s for that worker come%s first", before, plural(before),
 		    verb_ending(before));
 	else
@@ -76,6 +76,52 @@ print_position(const json_t *task)
 	if (behind > 0)
 		print_out(", %lld come%s after it", behind, verb_ending(behind));
 	putchar('\n');
+}
+
+static void
+print_max_priority(const json_t *task)
+{
+	const long long most = get_count(task, "max_priority");
+
+	if (!json_object_get(task, "max_priority"))
+		return;
+	print_out("Priority  %lld, but its queue has --max-priority %lld: ", get_count(task, "priority"), most);
+	if (get_count(task, "priority") > most)
+		print_out("against other queues, it counts as %lld\n", most);
+	else
+		print_out("on its worker, it starts after the tasks of priority %lld or higher\n", most);
+}
+
+/* Prints "holds 75% of the contested slots, and is due 50%" for a queue, or for the queue of a task. */
+static void
+print_share(const json_t *queue)
+{
+	print_out("holds %.0f%% of the contested %s, and is due %.0f%%\n", 100 * get_real(queue, "share"),
+	    get_string_or(queue, "share_resource", "slots"), 100 * get_real(queue, "share_due"));
+}
+
+static void
+print_shares(const json_t *task)
+{
+	const long long others = get_count(task, "in_other_queues");
+	const json_t *next = json_object_get(task, "next_queue");
+
+	if (get_bool(task, "shares_unknown")) {
+		print_out("Shares    its queue uses %g slot%s; queues that your keys cannot read may go first\n",
+		    get_real(task, "slots_used"), get_real(task, "slots_used") == 1 ? "" : "s");
+		return;
+	}
+	if (others == 0 && !next)
+		return;
+	print_out("Shares    %lld of its priority wait%s in other queues; its own queue ", others, verb_ending(others));
+	if (json_object_get(task, "share"))
+		print_share(task);
+	else
+		print_out("has weight %lld of %lld\n", get_count(task, "weight"), get_count(task, "total_weight"));
+	if (next) {
+		print_labelled("", "queue %s goes first: it ", get_string(next, "name"));
+		print_share(next);
+	}
 }
 
 /* Returns whether one of the limits has been reached. */
@@ -125,8 +171,20 @@ print_workers(const json_t *workers, const char *room)
 		    code ? task_format_reason(reason_text_of_worker(code), code, text) : room);
 		print_optional(": ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");
-		print_out("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
+		print_out("  (%lld slot%s, %lld claim%s", slots, plural(slots), claims, plural(claims));
+		if (!has_string(worker, "reason", "Reserved")) /* otherwise the detail names the task */
+			print_optional(", reserved for ", get_string(worker, "reserved_for"));
+		print_out(")\n");
 	}
+}
+
+static void
+print_reservation(const json_t *reservation)
+{
+	print_labelled("Reserve", "worker %s is reserved for it", get_string(reservation, "worker"));
+	print_age(" since ", reservation, "since");
+	print_optional("; the oldest task in its way is ", get_string(reservation, "waits_for"));
+	putchar('\n');
 }
 
 static void
@@ -135,10 +193,13 @@ print_room(const json_t *task)
 	const long long preemptible = get_count(task, "preemptible_tasks");
 	char left[DURATION_SIZE];
 
-	if (time_until(task, "reserve_at", left))
-		print_out("Reserve   in %s, a worker will reserve capacity for it\n", left);
+	if (json_object_get(task, "reservation"))
+		print_reservation(json_object_get(task, "reservation"));
+	else if (time_until(task, "reserve_at", left))
+		print_out("Reserve   in %s, a worker may reserve capacity for it\n", left);
 	else if (get_time(task, "reserve_at"))
-		print_out("Reserve   a worker is reserving capacity for it, or for a task that has waited longer\n");
+		print_out(
+		    "Reserve   it has waited long enough, and gets a reservation in its turn; see zkq-sharing(7)\n");
 	if (preemptible == 0)
 		return;
 	print_out("Preempt   %lld running task%s of lower priority can be preempted for it", preemptible,
@@ -150,15 +211,10 @@ print_room(const json_t *task)
 static void
 print_waiting(const json_t *task)
 {
-	const long long in_other_queues = get_count(task, "in_other_queues");
 	const char *room = is_first(task) ? "would be chosen" : "has free capacity, but other tasks come first";
 
 	print_position(task);
-	if (in_other_queues > 0)
-		print_out(
-		    "Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
-		    in_other_queues, verb_ending(in_other_queues), get_count(task, "weight"),
-		    get_count(task, "total_weight"));
+	print_shares(task);
 
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* Do not claim that other tasks get the free room first: they may be waiting for the same concurrency limit. */
@@ -243,6 +299,7 @@ print_live(const json_t *task)
 	}
 
 	print_last_end(task);
+	print_max_priority(task);
 
 	const bool has_position = json_object_get(task, "higher") != NULL;
 	if (has_position)

@@ -9,6 +9,7 @@
 #include "core/tree/demand.h"
 #include "core/tree/diagnose.h"
 #include "core/tree/queue.h"
+#include "core/tree/sharing.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
@@ -104,7 +105,9 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
     void (*each)(void *context, const struct queue_view *view), void *context)
 {
 	demand_update(d->tree);
+	sharing_update(d->tree);
 	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		const struct queue_share share = sharing_of_queue(queue);
 		struct queue_view view = {
 			.name = queue->name,
 			.paused = queue->paused,
@@ -117,6 +120,9 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 			    schedule_count_overdue(queue, clock_for_deadlines(d->tree) + now_ms - d->tree->now_ms),
 			.waiting_max = queue->waiting_max,
 			.slots_wanted = demand_slots(queue),
+			.slots_used = (double)share.slots / UNIT,
+			.share = share.held,
+			.share_due = share.due,
 			.oldest_ms = oldest_ms(queue, now_ms),
 			.counts = queue->counts,
 		};

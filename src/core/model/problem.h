@@ -41,6 +41,7 @@ enum problem_code {
 	PROBLEM_WORKER_LOST,
 	PROBLEM_WORKER_UNHEALTHY,
 	PROBLEM_WORKER_FAILING,
+	PROBLEM_RESERVATION_STALLED,
 	PROBLEM_QUEUE_PAUSED,
 	PROBLEM_SCHEDULE_PAUSED,
 	PROBLEM_SCHEDULE_OVERDUE,
@@ -85,6 +86,7 @@ struct problem {
 	const char *cause;         /* NULL = unknown */
 	const char *effect;        /* the consequence or the remedy, as a clause; NULL = the cause is enough */
 	bool hopeless;             /* the task, which is not in a job, is alone in needing more than any worker has */
+	bool beside_services;      /* the tasks match some workers, but the services leave no room for them */
 	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
 	int64_t changed_ms;        /* on the leader: when the schedule was last changed */
 	/* For failures: */

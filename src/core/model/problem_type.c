@@ -42,6 +42,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	    SEEN_BY_ALL },
 	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "worker", "Tasks keep failing on worker ", "",
 	    SEEN_BY_ALL },
+	[PROBLEM_RESERVATION_STALLED] = { "ReservationStalled", "warning", "task", "Task ",
+	    " keeps a reserved worker idle", SEEN_BY_ALL },
 	[PROBLEM_QUEUE_PAUSED] = { "QueuePaused", "warning", "queue", "Queue ", " is still paused", SEEN_BY_ALL },
 	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "schedule", "Schedule ", " is still paused",
 	    SEEN_BY_ALL },

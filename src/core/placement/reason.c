@@ -59,7 +59,7 @@ static const struct {
 	[REASON_ALONE] = { "Alone",
 	    "a task that must run alone must end, or a slot must become free on another worker" },
 	[REASON_RESERVED] = { "Reserved",
-	    "a task that has waited longer must start first, or a slot must become free elsewhere" },
+	    "the task with the reservation must start first, or a slot must become free elsewhere" },
 	[REASON_RATE] = { "Rate",
 	    "no action needed: the dispatcher limits the assignments per second (zkq-dispatcher --max-rate)" },
 	[REASON_READY] = { "Ready", "no action needed: the leader is about to assign the task" },

@@ -39,7 +39,7 @@ enum reason {
 	REASON_PRIORITY,    /* no slot is free, and tasks of a higher priority get the next ones */
 	REASON_NO_SLOT,     /* all slots are taken, or will be by earlier tasks */
 	REASON_ALONE,       /* the free slots are on a worker that is kept for a task that must run alone */
-	REASON_RESERVED,    /* the free slots are reserved for a task that has waited longer */
+	REASON_RESERVED,    /* the free slots are reserved for another task */
 	REASON_RATE,        /* slots are free, but the dispatcher's rate limit applies */
 	REASON_READY,       /* a slot is free, and the leader is about to assign the task */
 	REASON_NONE,        /* the task is running */

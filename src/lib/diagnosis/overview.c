@@ -269,7 +269,7 @@ put_queues(struct overview *overview)
 		const char *name = get_string(queue, "name");
 
 		add_value(rows,
-		    copy_members(json_object(), queue, "name waiting held running paused oldest unreadable"));
+		    copy_members(json_object(), queue, "name waiting held running paused oldest unreadable share"));
 		if (get_bool(queue, "paused")) {
 			row = add_manual(overview, "QueuePaused", name);
 			put_pause(row, queue);

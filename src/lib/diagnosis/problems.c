@@ -18,6 +18,7 @@
 #include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/task.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/handle.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
@@ -131,7 +132,8 @@ explain_task(struct diagnosis *diagnosis, struct problem *problem)
 		problem->subject = arena_string(&call->arena, get_string(json_array_get(objects, 0), "name"));
 	if (problem->code == PROBLEM_SERVICE_CRASHING || problem->code == PROBLEM_NOTIFICATIONS_FAILING)
 		return read_last_error(call, task, problem);
-	problem->since_ms = get_time(json_array_get(objects, 0), "submitted");
+	if (!problem->since_ms)
+		problem->since_ms = get_time(json_array_get(objects, 0), "submitted");
 	if (problem->code == PROBLEM_NO_MATCH && !problem->cause)
 		problem->cause =
 		    describe_mismatch(&call->arena, tree_snapshot_tree(&diagnosis->list.snapshot)->workers, task);
@@ -193,7 +195,7 @@ explain_problems(struct diagnosis *diagnosis, struct problem_list *list)
 	for (struct problem *problem = list->first; problem && error == ZKQ_OK; problem = problem->next) {
 		if (!problem->id.token[0]) {
 			explain_object(diagnosis, problem);
-		} else if (named < TASKS_NAMED_MAX) {
+		} else if (named < TASKS_NAMED_MAX && call_sees_queue(diagnosis->list.call, problem->id.queue)) {
 			named++;
 			error = explain_task(diagnosis, problem);
 		}

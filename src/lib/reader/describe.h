@@ -10,7 +10,9 @@
 #include "core/model/record.h"
 #include "core/placement/reason.h"
 
+struct queue;
 struct task;
+struct tree;
 struct zk_reply;
 
 /* Returns a new object with the members "id", "queue" and "state", and a null "reason". */
@@ -46,3 +48,8 @@ void put_id(json_t *object, const char *key, const struct task_id *id);
 void describe_limit_change(json_t *task, const struct limit_change *limit);
 /* Returns a new object for an element of "attempts". */
 json_t *describe_attempt(const struct rec_attempt *attempt);
+/*
+ * Adds "slots_used" of a queue and, while it competes with other queues, "share", "share_due" and "share_resource".
+ * Call observer_evaluate() first.
+ */
+void describe_share(json_t *object, const struct tree *tree, const struct queue *queue);

@@ -142,7 +142,24 @@ count_queue(const struct tree *tree, const struct task *task, const struct queue
 		position->total_weight += queue->round.weight;
 }
 
-/* A task that is pinned or being migrated competes only with those of the same kind for the same worker. */
+/* Counts the ordinary tasks that precede a pinned or moved task of a queue that limits priorities. */
+static int64_t
+count_before_limited(const struct tree *tree, const struct task *task)
+{
+	const struct worker *worker = match_worker(tree, condition_bound_worker(task));
+	int64_t count = 0;
+
+	for (const struct queue *queue = tree->queues; queue && worker; queue = queue->hh.next)
+		for (const struct class *class = queue->classes; class; class = class->hh.next) {
+			if (!class->round.competes || !worker_accepts(worker, class, WORKERS_REGISTERED))
+				continue;
+			for (int priority = task->segment->queue->max_priority; priority <= PRIORITY_MAX; priority++)
+				count += class->round.waiting[priority];
+		}
+	return count;
+}
+
+/* A task that is pinned or being migrated competes with those of the same kind for the same worker. */
 static struct position
 position_on_worker(const struct tree *tree, const struct task *task)
 {
@@ -156,6 +173,8 @@ position_on_worker(const struct tree *tree, const struct task *task)
 		if (strcmp(condition_bound_worker(other->task), condition_bound_worker(task)) == 0)
 			count_in_order(task, other->task, &position);
 	}
+	if (task->segment->queue->max_priority < PRIORITY_MAX)
+		position.higher = count_before_limited(tree, task);
 	return position;
 }
 

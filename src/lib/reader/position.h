@@ -25,7 +25,7 @@ struct position {
 /*
  * Counts the competitors of a waiting task. Tasks that are held or delayed, or that no worker can run, do not count. A
  * task that is being migrated to a worker precedes all others on that worker, so it competes only with tasks that are
- * being migrated to the same one.
+ * being migrated to the same one. If its queue limits priorities, the tasks at or above that limit count as higher.
  */
 struct position position_of(const struct tree *tree, const struct task *task);
 /* Returns whether the worker accepts tasks, and could run this one if it were idle. */

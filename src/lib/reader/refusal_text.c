@@ -162,7 +162,7 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_SUSPECT:
 		return arena_printf(arena, "has %d other task%s", worker->claims, plural(worker->claims));
 	case REFUSAL_RESERVED:
-		return "for a task that has waited longer";
+		return "for another task";
 	case REFUSAL_FAILING:
 		return "the same job or command has failed there several times in a row";
 	case REFUSAL_SPREAD:

@@ -13,6 +13,7 @@ export const UNKNOWN = '–';
 /** 1,234.5. Intl.NumberFormat is not used, because creating it takes 70 ms in a new browser process. */
 export const number = value =>
 	value == null ? UNKNOWN : String(Math.round(value * 10) / 10).replace(/\B(?=(\d{3})+\b)/g, ',');
+export const percent = part => (part == null ? UNKNOWN : `${Math.round(part * 100)}%`);
 export const sum = values => values.reduce((total, value) => total + (value ?? 0), 0);
 
 export function bytes(value) {

@@ -5,7 +5,7 @@ import { control } from './actions.js';
 import { OVERVIEW_WATCHES } from './api.js';
 import { box, drawing, horizontal, pointable, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
-import { DAY, HOUR, MINUTE, age, duration, ms, now, number, when } from './format.js';
+import { DAY, HOUR, MINUTE, age, duration, ms, now, number, percent, when } from './format.js';
 import { address, jobAddress, page, param, queueAddress, taskAddress, toggled } from './page.js';
 import { problemTable } from './problems.js';
 import { T } from './strings.js';
@@ -181,8 +181,9 @@ const queueTable = ({ queues, queues_more }) =>
 			[C.queue, 0, '', row => h('a', { href: queueAddress(row.name) }, row.name)],
 			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting)],
 			[C.runningCount, 70, 'right', row => number(row.unreadable ? null : row.running)],
+			queues.some(row => 'share' in row) && [C.share, 56, 'right wide', row => percent(row.share)],
 			[C.oldest, 62, 'right second', row => duration(age(row.oldest)).replace(/ h .*/, ' h')],
-		],
+		].filter(Boolean),
 		queues,
 		row => row.name,
 		queues_more && T.more(queues_more),

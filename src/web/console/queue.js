@@ -10,7 +10,8 @@ import { T } from './strings.js';
 import { liveTasks, liveWatch } from './tasks.js';
 import { factSection, link, notice, objectHeading } from './widgets.js';
 
-const SHOWN_SETTINGS = 'limit waiting_max weight policy retain_age retain_count retain_bytes'.split(' ');
+const SHOWN_SETTINGS = 'limit max_priority waiting_max weight policy retain_age retain_count retain_bytes'.split(' ');
+const PRIORITY_MAX = 9;
 const NO_LIMIT = 1e12; // the default of retain_count and retain_bytes
 const S = T.queuePage;
 
@@ -35,6 +36,8 @@ function usage(queue) {
 		[S.results, count(queue.results)],
 		[S.oldest, queue.oldest && when(queue.oldest)],
 		[T.header.workers, S.capacity(queue)],
+		[S.slotsUsed, number(queue.slots_used)],
+		[S.share, 'share' in queue && S.holds(queue)],
 	]);
 }
 
@@ -42,6 +45,7 @@ const limitSection = (queue, limits) =>
 	factSection(S.limits, [
 		[T.column.running, S.atMost(queue.max_running)],
 		[T.column.Waiting, S.atMost(queue.max_waiting)],
+		[S.priority, queue.max_priority < PRIORITY_MAX && S.priorityAtMost(queue.max_priority)],
 		[S.stored, queue.max_stored_bytes && bytes(queue.max_stored_bytes)],
 		[
 			S.named,

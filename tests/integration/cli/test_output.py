@@ -1719,7 +1719,8 @@ def explaining():
         run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, more=other)),
         0,
         err="",
-        out_has="\nShares    7 of its priority wait in other queues: its own queue gets 3 of 4 slots\nLimits ",
+        out_has="\nShares    7 of its priority wait in other queues; its own queue holds 50% of the contested gpu, and is"
+        " due 75%\n",
     )
     expect(
         "explain: the first one",

@@ -5,7 +5,7 @@ import os
 import time
 import unittest
 
-from harness import stories
+from harness import daemonhttp, stories
 from harness.stories import QUEUE, ROOT, Cluster, Ledger
 
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
@@ -74,6 +74,37 @@ class Sharing(unittest.TestCase):
         cluster.ready(1)
         self.zkq(cluster, "queue", "create", "other")
         return worker
+
+    def test_limited_priority_and_shares_are_shown(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            self.zkq(cluster, "queue", "set", "other", "--max-priority=5")
+            running = self.zkq(cluster, "submit", "-Q", "other", "--array=1-3", "sleep", "600").strip()
+            cluster.wait(lambda: len(cluster.claims()) == 3, 20, "the queue has all slots")
+            (urgent,) = cluster.submit("-Q", "other", "--priority=9", "sleep", "600")
+            (ordinary,) = cluster.submit("true")
+            self.assertIn(
+                "\nPriority  9, but its queue has --max-priority 5: against other queues, it counts as 5\n"
+                "Position  first\n"
+                "Shares    1 of its priority waits in other queues; its own queue holds 100% of the contested slots, "
+                "and is due 50%\n"
+                "          queue default goes first: it holds 0% of the contested slots, and is due 50%\n",
+                self.zkq(cluster, "explain", urgent),
+            )
+            self.assertRegex(self.zkq(cluster, "queue", "list"), r"\nother .* 100%  50% .* priority at most 5; all")
+            address = cluster.record("%s/candidates/%s" % (cluster.root, cluster.candidates()[0]))["http"]
+
+            def metrics():
+                values = daemonhttp.metrics_of(address)
+                names = "slots_used", "share_ratio", "share_due_ratio"
+                return [values.get('zkq_queue_%s{queue="other"}' % name) for name in names]
+
+            cluster.wait(lambda: metrics() == [3, 1, 0.5], 60, "the metrics have the share")
+            self.zkq(cluster, "cancel", running + "[1]")
+            self.zkq(cluster, "wait", ordinary)  # the urgent task would have kept the slot
+
+            self.zkq(cluster, "queue", "set", "other", "--max-priority=9")
+            self.assertNotIn("priority", self.zkq(cluster, "queue", "show", "other"))
 
     def test_foreign_limit_name(self):
         with Cluster() as cluster:

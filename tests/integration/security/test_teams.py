@@ -193,6 +193,10 @@ class Teams(TeamCase):
                 self.assertIn("key " + key, findings)
                 self.assertNotRegex(findings, "secret|not allowed|does not exist")
             self.assertIn("secret", self.zkq("read", "list"))
+            wide = self.submit("render", "render", "--cpus=4", "--", "true")
+            self.assertIn("queues that your keys cannot read may go first", self.zkq("render", "explain", wide))
+            self.assertNotIn("cannot read", self.zkq("read", "explain", wide))
+            self.zkq("render", "cancel", wide)
             for command in (
                 ["hold", stuck],
                 ["release", stuck],
