@@ -44,6 +44,7 @@ GUIDE_PAGES = \
 	%D%/zkq-python.7 \
 	%D%/zkq-schedules.7 \
 	%D%/zkq-security.7 \
+	%D%/zkq-sharing.7 \
 	%D%/zkq-tutorial.7 \
 	%D%/zkq-workflows.7 \
 	%D%/zkq-znodes.7 \

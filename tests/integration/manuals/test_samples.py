@@ -60,6 +60,8 @@ SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker 
 WEB = {"README.md", "zkq-http.7", "zkq-web.1"}  # pages whose examples use zkq-web at $URL, with $KEY
 CLOSED = WEB | {"zkq-znodes.7"}  # pages whose examples are for a tree with an access key
 WITH_STORE = {"zkq-store.8", "zkq-prune.1"}  # pages whose examples need a store
+OWN_QUEUES = {"zkq-sharing.7": "render,etl,reports"}  # page: the queues that its examples create
+READERS = ("curl ", "zkq status last", "zkq explain ", "zkq queue list")  # repeated until their output matches
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; install/test_units.py and install/test_packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
@@ -213,14 +215,15 @@ class Place(Transcript):
             self.environment["ZKQ_WEB_LINK"] = self.environment["URL"]  # the key is in ZKQ_AUTH
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
-            self.daemons.append(
-                self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra)
-            )
+            queues = OWN_QUEUES.get(self.page, "default,render")
+            self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues=queues, extra=extra))
         if self.page in WITH_STORE:
             self.daemons.append(self.cluster.store(hosts=self.hosts, wait=False))
 
     def prepare(self):
-        commands = ["zkq ping --wait=30s", "zkq queue create render"]
+        commands = ["zkq ping --wait=30s"]
+        if self.page not in OWN_QUEUES:
+            commands.append("zkq queue create render")
         if self.page == "zkq-dispatcher.8":
             commands.append("zkq cron set yearly --at @yearly -- true")  # else the metrics of schedules are not served
         for command in commands:
@@ -288,7 +291,7 @@ class Place(Transcript):
             if re.match(r"\w+=", command):
                 variables += self.real(command) + "\n"
                 continue
-            only_reads = command.startswith(("curl ", "zkq status last")) and "--data" not in command
+            only_reads = command.startswith(READERS) and "--data" not in command
             self.compare_soon(
                 sample, command, shown.rstrip("\n"), variables + self.real(command), 200 if only_reads else 1
             )
