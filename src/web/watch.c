@@ -52,6 +52,8 @@ on_item(void *context, json_t *item)
 	json_t *reply = json_object_get(item, "reply");
 	const bool was_disconnected = watch->disconnected;
 
+	if (!watch->request)
+		return; /* free_watch() has cancelled the call, but this item was already on its way */
 	/* Other items can follow the report of an outage, so only the first one of a call implies a connection. */
 	if (json_object_get(item, "connected") || !watch->has_answered)
 		watch->disconnected = json_is_false(json_object_get(item, "connected"));

@@ -13,7 +13,7 @@ struct web_settings settings;
 
 static zkq_json_item_fn *call_on_item;
 static zkq_json_reply_fn *call_on_reply;
-static int calls;
+static int calls, cancellations;
 
 struct session *
 session_retain(struct session *session)
@@ -53,6 +53,7 @@ session_cancel(struct session *session, struct zkq_call *call)
 {
 	(void)session;
 	(void)call;
+	cancellations++;
 }
 
 static void
@@ -111,6 +112,19 @@ START_TEST(first_reply_of_a_new_call_ends_an_outage)
 }
 END_TEST
 
+/* A cancelled call still delivers the items that were on their way. */
+START_TEST(late_item_of_a_cancelled_watch_is_ignored)
+{
+	struct watch *watch = start_watch();
+
+	watch_release(watch);
+	while (!cancellations)
+		event_base_loop(settings.base, EVLOOP_ONCE);
+	deliver(watch, "{" AS_OF ",\"reply\":{}}");
+	ck_assert_ptr_null(watch->reply);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -120,6 +134,7 @@ main(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, late_items_do_not_end_an_outage);
 	tcase_add_test(tcase, first_reply_of_a_new_call_ends_an_outage);
+	tcase_add_test(tcase, late_item_of_a_cancelled_watch_is_ignored);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);
