@@ -203,6 +203,7 @@ EXTRA_DIST += \
 	%D%/tasks/test_services.py \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
+	%D%/versions/test_features.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \

@@ -107,6 +107,16 @@ class Client(userdir.Client):
             environment["ZKQ_URL"] = self.cluster.url
         return environment
 
+    def start(self, *arguments):
+        """Starts the command in the background, with a pipe for its standard output."""
+        return subprocess.Popen(
+            self.command() + list(arguments),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            cwd=self.directory,
+            env=self.environment(),
+        )
+
     def show(self, task):
         """Returns the JSON object of a task."""
         return json.loads(self.zkq("show", "--json", task).stdout)["items"][0]

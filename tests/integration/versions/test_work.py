@@ -3,7 +3,6 @@
 import datetime
 import json
 import os
-import subprocess
 import unittest
 
 from harness import SOURCE, stories
@@ -155,8 +154,7 @@ class Work(unittest.TestCase):
 
     def check_watch(self, client):
         task = client.submit("--hold", "true")
-        command = client.command() + ["status", "--watch", "--json", task]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, env=client.environment()) as process:
+        with client.start("status", "--watch", "--json", task) as process:
             try:
                 self.assertEqual(json.loads(process.stdout.readline())["items"][0]["state"], "held")
             finally:

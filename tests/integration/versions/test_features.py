@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the features and repairs of later versions do while some programs are still of 1.0.0."""
+import json
+import os
+import unittest
+
+from harness import stories
+from versions import mixed
+from versions.mixed import NEW, OLD
+
+
+def list_findings(client):
+    return {item["code"] for item in json.loads(client.zkq("doctor", "--json", code=None).stdout)["items"]}
+
+
+class Features(unittest.TestCase):
+    def test_new_option_names_the_upgrade(self):
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", NEW, by_url=True)
+            before = cluster.record(stories.QUEUE)
+            done = client.zkq("queue", "set", "--weight=2", "--max-priority=5", "default", code=64)
+            self.assertIn("too old for the parameter 'max_priority'; upgrade zkq-web", done.stderr)
+            self.assertEqual(cluster.record(stories.QUEUE), before)
+            self.assertEqual(cluster.unexpected_refusals(), {("queue.set", "max_priority")})
+
+    def test_max_priority(self):
+        """An old client keeps the limit, an old standby is reported, and an old worker obeys a new leader."""
+        with mixed.Cluster(NEW) as cluster:
+            cluster.dispatcher("leader")
+            cluster.ready(0)
+            cluster.version = OLD
+            standby = cluster.dispatcher("standby")
+            cluster.wait(lambda: len(cluster.candidates()) == 2, mixed.DEADLINE_S, "the standby is there")
+            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", OLD)))
+            new.zkq("queue", "create", "--max-priority=4", "limited")
+            old.zkq("queue", "set", "--weight=2", "limited")
+            self.assertIn("MaxPriorityIgnored", list_findings(new))
+            standby.terminate()
+            self.assertNotIn("MaxPriorityIgnored", list_findings(new))
+
+            # Tasks that state their memory are not prefetched, so only the leader decides their order.
+            ledger = stories.Ledger(cluster.folder)
+            tasks = [
+                old.submit("-Q", queue, "-p", priority, "--mem=64M", "--shell", "echo %s >> %s" % (queue, ledger.path))
+                for queue, priority in (("limited", "9"), ("default", "5"))
+            ]
+            cluster.worker("w1", 1, queues="default,limited")
+            old.zkq("wait", *tasks)
+            self.assertEqual(ledger.lines(), [["default"], ["limited"]])
+
+    def test_shares_are_shown_to_both_clients(self):
+        """Neither client fails on what the other version's leader or server reports while two queues compete."""
+        for server_version, client_version in (OLD, NEW), (NEW, OLD):
+            with self.subTest(server=server_version), mixed.Cluster(server_version) as cluster:
+                cluster.dispatcher("d1")
+                cluster.worker("w1", queues="default,other")
+                cluster.ready(1)
+                cluster.start_web()
+                cluster.zkq("queue", "create", "other")
+                jobs = [cluster.submit("-Q", queue, "--array=1-4", "sleep", "600")[0] for queue in ("default", "other")]
+                cluster.wait(lambda: len(cluster.claims()) == 2, mixed.DEADLINE_S, "the worker is full")
+                for name, by_url in ("direct", False), ("remote", True):
+                    client = mixed.Client(cluster, name, client_version, by_url)
+                    self.assertIn("other", client.zkq("queue", "list").stdout)
+                    self.assertIn("Shares", client.zkq("explain", jobs[1] + "[4]").stdout)
+                    client.zkq("status")
+                self.assertEqual(cluster.unexpected_refusals(), set())
+
+    def test_apply_refuses_the_submission_of_an_old_client(self):
+        """The notes of 1.0.0 lack the exclusions, so applying could overwrite an excluded file."""
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", OLD, by_url=False)
+            task = client.submit("--wait", "--return=out", "touch", "out")
+            client.build = mixed.build_of(NEW)
+            self.assertIn("zkq 1.1 or later", client.zkq("get", "--apply", task, code=1).stderr)
+            self.assertFalse(os.path.exists(client.path("out")))
+
+    def test_cron_apply_refuses_before_its_first_change(self):
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", NEW, by_url=True)
+            top = {"queue": "default", "tz": "UTC", "shell": "true"}
+            report = {"at": "0 2 1 1 *", "follows": "load"}
+            client.write("s.yaml", json.dumps({**top, "schedules": {"load": {"at": "0 1 1 1 *"}, "report": report}}))
+            client.zkq("cron", "apply", "s.yaml")
+            before = client.zkq("cron", "export").stdout
+            client.write("s.yaml", json.dumps({**top, "schedules": {"first": {"at": "@yearly"}, "report": report}}))
+            self.assertIn("report follows load", client.zkq("cron", "apply", "--prune", "s.yaml", code=65).stderr)
+            self.assertEqual(client.zkq("cron", "export").stdout, before)
+            self.assertIn("report follows load", client.zkq("cron", "remove", "load").stderr)
+
+    def test_run_continues_without_the_problems_of_the_store(self):
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", NEW, by_url=True)
+            script = "until [ -e %s ]; do sleep 0.1; done; echo text > out" % client.path("go")
+            with client.start("run", "--return=out", "--shell", script) as process:
+                try:
+                    cluster.wait(lambda: ("store.problems", None) in cluster.recorder.refusals, 60, "the query fails")
+                finally:
+                    client.write("go", "")
+                self.assertEqual(process.wait(mixed.DEADLINE_S), 0)
+            self.assertEqual(client.read("out"), "text\n")
+
+    def test_sigkill_ends_a_stopping_task_on_an_old_worker(self):
+        with mixed.Cluster(NEW) as cluster:
+            cluster.dispatcher("d1")
+            cluster.version = OLD
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            client = mixed.Client(cluster, "user", NEW, by_url=False)
+            script = "trap '' TERM; touch %s; exec sleep 600" % client.path("started")
+            task = client.submit("--kill-grace=1h", "sh", "-c", script)
+            cluster.wait(lambda: os.path.exists(client.path("started")), mixed.DEADLINE_S, "the task runs")
+            client.zkq("cancel", "--no-wait", task)
+            cluster.wait(lambda: "stopping it" in worker.log(), mixed.DEADLINE_S, "the task is being stopped")
+            client.zkq("cancel", "--timeout=60s", "--signal=KILL", task)
+            self.assertEqual(cluster.result(task)["state"], "cancelled")
+
+    def test_submission_in_several_transactions(self):
+        """Each transaction now checks a znode of the previous one, which old daemons must not mind."""
+        with mixed.Cluster(OLD) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", NEW, by_url=False)
+            ids = client.zkq("submit", "--stream=-", text='{"noop":true}\n' * 1000).stdout.split()
+            cluster.wait_ended(1000, mixed.DEADLINE_S)
+            cluster.judge(ids, {"done"})
