@@ -24,6 +24,7 @@ struct walk {
 	bool in_link;      /* the current component comes from the target of a symbolic link */
 	size_t after_link; /* if in_link: length of the tail of rest that follows the link's target */
 	bool make, created;
+	bool own; /* apply the rules of trusted_path_check_own() */
 	char *why;
 	size_t why_size;
 };
@@ -54,10 +55,25 @@ is_writable_by_others(const char *path, const struct stat *stat)
 }
 
 static enum trust
+check_own_entry(const struct walk *walk, const char *path, const struct stat *stat, bool passed_safely)
+{
+	if (stat->st_uid != 0 && stat->st_uid != walk->system_owner && stat->st_uid != geteuid())
+		snprintf(walk->why, walk->why_size, "%s belongs to another user; make root its owner", path);
+	else if (!S_ISLNK(stat->st_mode) && stat->st_mode & (S_IWGRP | S_IWOTH) && !passed_safely)
+		snprintf(walk->why, walk->why_size, "%s is writable by other users; run chmod go-w on it", path);
+	else
+		return TRUST_OK;
+	errno = EPERM;
+	return TRUST_REFUSED;
+}
+
+static enum trust
 check_entry(const struct walk *walk, const char *path, const struct stat *stat, bool last)
 {
 	const bool passed_safely = !last && S_ISDIR(stat->st_mode) && stat->st_mode & S_ISVTX;
 
+	if (walk->own)
+		return check_own_entry(walk, path, stat, passed_safely);
 	if (stat->st_uid != 0 && stat->st_uid != walk->system_owner) {
 		snprintf(walk->why, walk->why_size,
 		    "%s belongs to user %u, and this program runs as root; use a path that only root can change", path,
@@ -184,6 +200,14 @@ trusted_path_check(const char *path, char *why, size_t why_size)
 	struct walk walk = { .why = why, .why_size = why_size };
 
 	return geteuid() == 0 ? walk_path(&walk, path) : TRUST_OK;
+}
+
+enum trust
+trusted_path_check_own(const char *path, char *why, size_t why_size)
+{
+	struct walk walk = { .own = true, .why = why, .why_size = why_size };
+
+	return walk_path(&walk, path);
 }
 
 bool

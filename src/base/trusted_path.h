@@ -24,6 +24,11 @@ enum trust {
  */
 enum trust trusted_path_check(const char *path, char *why, size_t why_size);
 /*
+ * Like trusted_path_check(), in a process of any user. That user may own components too, but no group may write to
+ * them, not even that of root.
+ */
+enum trust trusted_path_check_own(const char *path, char *why, size_t why_size);
+/*
  * Creates the missing directories of path with mode 0755, whatever the umask, and only below trusted ones. The target
  * of a symbolic link is not created. For root only. *created is set if the last component was created. Returns false
  * with a phrase in why.
