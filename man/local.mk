@@ -19,6 +19,7 @@ REFERENCE_PAGES = \
 	%D%/zkq-store.8 \
 	%D%/zkq-submit.1 \
 	%D%/zkq-task.5 \
+	%D%/zkq-token.1 \
 	%D%/zkq-update.1 \
 	%D%/zkq-wait.1 \
 	%D%/zkq-web.1 \
@@ -46,6 +47,7 @@ GUIDE_PAGES = \
 	%D%/zkq-security.7 \
 	%D%/zkq-sharing.7 \
 	%D%/zkq-tutorial.7 \
+	%D%/zkq-users.7 \
 	%D%/zkq-workflows.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.7

@@ -6,6 +6,9 @@
  * An access key is a line "digest:NAME:SECRET", and a key file holds one or more. Key files are in the directory keys/
  * next to each configuration file: ~/.config/zkq/keys and /etc/zkq/keys, or only next to the file given by --config.
  * The SECRET of a limited key (zk/acl.h) begins with CREDENTIAL_LIMITED, so that it is never made an admin key.
+ *
+ * A personal token has the form of a limited key, because clients of 1.0 send nothing else. Only zkq-web accepts it, so
+ * it is kept apart from the access keys and is never presented to ZooKeeper.
  */
 #pragma once
 
@@ -17,6 +20,9 @@
 #define CREDENTIAL_KEYS_MAX 8      /* each access key costs one request when a session starts */
 #define CREDENTIAL_SOURCE_SIZE 256 /* longer source names are truncated */
 #define CREDENTIAL_LIMITED "limited-"
+#define CREDENTIAL_TOKEN_NAME "token.user" /* no access key can have this name */
+#define CREDENTIAL_TOKEN_PREFIX "digest:" CREDENTIAL_TOKEN_NAME ":" CREDENTIAL_LIMITED
+#define CREDENTIAL_TOKENS_SIZE 1024 /* total bytes of all personal tokens; enough for a dozen clusters */
 
 struct credential {
 	char keys[CREDENTIAL_SIZE]; /* one per line, as in zkq_options.auth and zk_conf.auth; "" = none */
@@ -27,6 +33,9 @@ struct credential {
 	int left_out;                        /* number of access keys ignored because of the limits above */
 	bool skip_limited;                   /* while loading: this directory has provided an admin key */
 	const char *const *directories;      /* the directories that were searched (borrowed); NULL = none */
+
+	char tokens[CREDENTIAL_TOKENS_SIZE];     /* the personal tokens, one per line; "" = none */
+	char token_from[CREDENTIAL_SOURCE_SIZE]; /* the source of the first one */
 };
 
 /*
@@ -34,11 +43,14 @@ struct credential {
  * keys/ below the NULL-terminated directories (see options_directories()). Duplicate keys are ignored. So are file
  * names with characters other than a-z, A-Z, 0-9, - and _ before an optional ".read" or ".worker", which excludes
  * backup copies, and the limited keys in a directory whose admin key is readable. Finding no key is not an error, but a
- * world-readable key file is.
+ * world-readable key file is, and so is a file or $ZKQ_AUTH that has only personal tokens.
  *
  * Returns 0, or an exit code with a message in why. May block if file is a FIFO.
  */
 int credential_read(struct credential *credential, const char *file, const char *const *directories, char *why,
+    size_t why_size);
+/* Like credential_read(), for a client of zkq-web, which needs no access key if it has a personal token. */
+int credential_read_for_url(struct credential *credential, const char *file, const char *const *directories, char *why,
     size_t why_size);
 /* Like credential_read(), but if the directories have a readable key file with this name, loads only that. */
 int credential_read_own(struct credential *credential, const char *name, const char *file,
@@ -54,6 +66,8 @@ bool credential_get_only_queue(const char *keys, char *queue, size_t size);
 bool credential_is_key_file(const char *name);
 /* Returns whether the first line of keys is a limited key. */
 bool credential_is_limited(const char *keys);
+/* Returns whether any line of keys is a personal token. */
+bool credential_has_token(const char *keys);
 /* Returns the NAME part of access key i, which has *len bytes and is not NUL-terminated. */
 const char *credential_name(const struct credential *credential, int i, int *len);
 /*

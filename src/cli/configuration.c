@@ -57,7 +57,7 @@ cli_check_configuration(void)
 	}
 
 	zkq_close(handle);
-	credential_read(&keys, settings.auth_file, options_directories(), why, sizeof why);
+	credential_read_for_url(&keys, settings.auth_file, options_directories(), why, sizeof why);
 	if (settings.json) {
 		print_json_configuration(&keys);
 	} else {

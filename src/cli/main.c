@@ -38,7 +38,7 @@
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_remove) X(prune) \
 	X(limit_list) X(limit_set) X(limit_remove) \
-	X(web) X(ping) X(doctor) \
+	X(web) X(token) X(ping) X(doctor) \
 	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) X(admin_reset_store) \
 	X(dev)
 /* clang-format on */
@@ -52,7 +52,7 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
 #define GUIDE_TOPICS "tutorial cookbook files pipelines schedules jobs yaml hooks"
-#define OPERATION_TOPICS "install kubernetes security limits guarantees"
+#define OPERATION_TOPICS "install kubernetes security users limits guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
 #define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " PROGRAMMING_TOPICS
 
@@ -77,7 +77,7 @@ print_help(FILE *out)
 	    "          queue     list, create, pause and configure queues\n"
 	    "          doctor    diagnose problems of the cluster and suggest fixes\n"
 	    "Also:     show wait get results update hold release migrate dismiss\n"
-	    "          limit prune notify ping admin dev\n"
+	    "          limit prune notify ping token admin dev\n"
 	    "\n"
 	    "Examples:\n"
 	    "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"

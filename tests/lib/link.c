@@ -251,6 +251,15 @@ link_missing_key(const struct link *link)
 	return "admin";
 }
 
+/* The simulated ensemble has no access control. */
+bool
+link_set_auth(struct link *link, const char *auth)
+{
+	(void)link;
+	(void)auth;
+	return false;
+}
+
 bool foreign_tree;
 
 enum tree_trust

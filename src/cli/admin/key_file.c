@@ -35,6 +35,12 @@ is_admin(const char *name)
 	return strcmp(name, "admin") == 0;
 }
 
+static bool
+is_token(const char *name)
+{
+	return strcmp(name, CREDENTIAL_TOKEN_NAME) == 0;
+}
+
 /* The worker, the store and zkq-web have groups of their own, so that their users can read no other key. */
 static const char *
 default_group(const char *name)
@@ -101,7 +107,9 @@ key_file_read(struct key_file *file)
 	if (file->path && access(file->path, F_OK) != 0 && errno == ENOENT)
 		return 0;
 
-	int code = credential_read(&file->credential, file->path, NULL, why, sizeof why);
+	const int code = is_token(file->name)
+	    ? credential_read_for_url(&file->credential, file->path, NULL, why, sizeof why)
+	    : credential_read(&file->credential, file->path, NULL, why, sizeof why);
 	if (code)
 		return cli_fail(code, "Config", NULL, true, "%s", why);
 	return 0;
@@ -345,7 +353,8 @@ int
 key_file_write(struct key_file *file, bool new_key, int keep)
 {
 	const char *group_name = file->group ? file->group : default_group(file->name);
-	const struct group *group = file->group || geteuid() == 0 ? getgrnam(group_name) : NULL;
+	const bool has_group = (file->group || geteuid() == 0) && !is_token(file->name);
+	const struct group *group = has_group ? getgrnam(group_name) : NULL;
 	bool there = file->credential.count > 0;
 	int code;
 

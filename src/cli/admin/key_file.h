@@ -13,7 +13,7 @@
 #include "base/credential.h"
 
 struct key_file {
-	const char *name;             /* of the key, such as "admin" or "render.read" */
+	const char *name;             /* of the key, such as "admin" or "render.read"; or CREDENTIAL_TOKEN_NAME */
 	const char *group;            /* the Unix group that is to read the file; NULL = unchanged, or the default */
 	char *path;                   /* NULL if ZKQ_AUTH is used instead */
 	struct credential credential; /* the keys in the file; count is 0 if it does not exist */

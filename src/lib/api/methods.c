@@ -23,6 +23,7 @@
 	X(cluster_ping) \
 	X(dispatcher_list) \
 	X(failure_list) \
+	X(identity_get) \
 	X(input_get) \
 	X(input_put) \
 	X(input_read) \

@@ -20,9 +20,10 @@ struct zkq {
 	char *connect_string, *relative_root; /* as the user gave them */
 	char *hosts, *chroot;                 /* the parts of connect_string; chroot may be "" */
 	char *root;                           /* chroot and relative_root */
-	char *auth;                           /* the access keys, one per line */
+	char *auth;                           /* the access keys, and with a URL the tokens, one per line */
 	char *key_advice;                     /* the remedy to print if permission is denied */
 	char *default_queue;                  /* the queue that the zkq command would use; not validated */
+	bool queue_configured;                /* default_queue comes from $ZKQ_QUEUE or a file */
 	struct credential credential;         /* the sources of auth; empty if the caller has passed the keys */
 	struct conf_location location;        /* owns credential.directories */
 	/* the author that this handle writes into records, such as "anna@desk3" */

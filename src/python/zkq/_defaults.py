@@ -6,15 +6,21 @@ import os
 import re
 from pathlib import Path
 
-from ._errors import ConfigError
+from ._errors import ConfigError, Json
 
 SYSTEM_FILE = "/etc/zkq/zkq.conf"
 NOT_QUEUES = {"read", "store", "worker"}  # the access keys of readers and daemons, like those with a dot
+TOKEN_PREFIX = "digest:token.user:limited-"  # see src/base/credential.h
 
 
-def choose_queue(keys: str) -> str:
-    """Return the queue to which the zkq command would submit with these access keys."""
-    return os.environ.get("ZKQ_QUEUE") or _find_configured_queue() or _find_only_queue(keys) or "default"
+def find_defaults(keys: str) -> Json:
+    """Return what the method client.defaults would reply for a URL and these access keys."""
+    configured = os.environ.get("ZKQ_QUEUE") or _find_configured_queue()
+    return {
+        "queue": configured or _find_only_queue(keys) or "default",
+        "queue_configured": bool(configured),
+        "has_token": any(key.startswith(TOKEN_PREFIX) for key in keys.split()),
+    }
 
 
 def _find_configured_queue() -> str | None:

@@ -47,6 +47,7 @@ class Api(unittest.TestCase):
             with Client(self, cluster, cluster.root) as call:
                 self.use_tasks(call)
                 call("client.defaults")
+                call("identity.get")
                 self.use_schedules(call)
                 self.use_cluster(call)
                 lines = [item["line"] for item in call("admin.export", progress=True)["items"] if "line" in item]

@@ -16,7 +16,7 @@ from versions import mixed
 from versions.mixed import NEW, OLD
 
 # These commands cannot work through a URL, or contact no cluster.
-LOCAL_COMMANDS = ("admin", "dev", "notify", "web")
+LOCAL_COMMANDS = ("admin", "dev", "notify", "token", "web")
 
 # The arguments of each command. A word such as %held is replaced with the result of that method of Objects.
 ARGUMENTS = {
