@@ -66,6 +66,10 @@ bool http_is_encrypted(const struct http_request *request);
 bool http_is_head(const struct http_request *request);
 /* Returns whether the client supports chunked responses, in which a truncated stream is always recognizable. */
 bool http_has_chunks(const struct http_request *request);
+/* Returns the numeric address of the socket's peer, without the port. */
+const char *http_peer(const struct http_request *request);
+/* Returns the target of the request line, exactly as it was sent. */
+const char *http_target(const struct http_request *request);
 /* Returns the decoded path, which contains no NUL. */
 const char *http_path(const struct http_request *request);
 /* Returns the length of the segment that begins at this pointer into http_path(). An encoded slash does not end it. */

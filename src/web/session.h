@@ -12,9 +12,10 @@ struct identity {
 	const char *keys;  /* as zkq_options.auth: NULL = the server's own access keys, "" = none */
 	const char *by;    /* recorded as the submitter */
 	const char *owner; /* whose share of the limits is used (io/share.h); NULL = unrestricted */
-	const json_t *key; /* the verified access key, as an item of admin.keys; NULL for the server's own keys */
-	int flags;         /* added to zkq_options.flags */
-	bool reserved;     /* there is a fixed number of such identities, so --max-sessions does not count them */
+	/* the first verified access key, as an item of admin.keys with the "names" of all; NULL for the link's keys */
+	const json_t *key;
+	int flags;     /* added to zkq_options.flags */
+	bool reserved; /* there is a fixed number of such identities, so --max-sessions does not count them */
 };
 
 struct session;
@@ -29,6 +30,11 @@ struct session *session_open(const struct identity *identity, const char **why);
 const char *session_owner(const struct session *session);
 /* Returns the identity.key with which the session was opened. The session owns it. */
 const json_t *session_key(const struct session *session);
+/*
+ * Adds the successors of the access keys with which the session was opened, one per line, so that its calls survive the
+ * revocation of the old ones. Not for callbacks of libzkq.
+ */
+void session_add_keys(struct session *session, const char *keys);
 /* Returns another reference. */
 struct session *session_retain(struct session *session);
 /* Drops a reference, whose holder was last needed unused_ms ago. session may be NULL. Safe in callbacks of libzkq. */

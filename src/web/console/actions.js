@@ -13,10 +13,11 @@ const S = T.actions;
 const TEAM_METHODS = /^(task\.|schedule\.|queue\.(pause|resume))/;
 const REPEATS_PAGE = /^zkq (show|logs|explain|(cron|queue|worker) show) /;
 
-/** The key of a team acts only on its own queue, and cannot change the settings of that. */
+/** The key of a team acts only on its own queue, and cannot change the settings of that. A user may have several. */
 function mayCall(method, queue) {
-	const { allow_actions, queue: ownQueue } = page.status;
-	return allow_actions && (!ownQueue || (TEAM_METHODS.test(method) && (queue ?? ownQueue) === ownQueue));
+	const { allow_actions, action_queues, queue: ownQueue } = page.status;
+	const own = action_queues ?? (ownQueue && [ownQueue]);
+	return allow_actions && (!own || (TEAM_METHODS.test(method) && own.includes(queue ?? own[0])));
 }
 
 function isAllowed({ method, request }) {

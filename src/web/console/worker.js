@@ -37,7 +37,7 @@ const load = worker =>
 		[S.reported, when(worker.reported, 8)],
 	]);
 
-const isOwnQueue = queue => queue === (page.status.queue ?? queue);
+const isOwnQueue = queue => (page.status.queues ?? [page.status.queue ?? queue]).includes(queue);
 
 const configuration = worker =>
 	factSection(T.definition.settings, [
