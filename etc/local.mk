@@ -24,6 +24,8 @@ dist_snakemake_SCRIPTS = \
 	%D%/workflows/snakemake/zkq-snakemake-submit
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
+logrotatedir = $(exampledir)/logrotate
+dist_logrotate_DATA = %D%/logrotate/zkq-web
 
 rundropindir = $(systemdsystemunitdir)/run-.scope.d
 dist_rundropin_DATA = %D%/systemd/run-.scope.d/zkq.conf
