@@ -112,6 +112,7 @@ EXTRA_DIST += \
 	%D%/harness/teamcase.py \
 	%D%/harness/txnlog.py \
 	%D%/harness/userdir.py \
+	%D%/harness/usersfile.py \
 	%D%/harness/workday.py \
 	%D%/harness/zkserver.py \
 	%D%/http_api/__init__.py \
@@ -174,6 +175,7 @@ EXTRA_DIST += \
 	%D%/security/test_teams.py \
 	%D%/security/test_transport.py \
 	%D%/security/test_trust.py \
+	%D%/security/test_users.py \
 	%D%/selftest/__init__.py \
 	%D%/selftest/fault_checkers.py \
 	%D%/selftest/log_checkers.py \
@@ -205,6 +207,7 @@ EXTRA_DIST += \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
 	%D%/versions/test_options.py \
+	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \

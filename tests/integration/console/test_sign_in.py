@@ -8,7 +8,7 @@ import tarfile
 import threading
 import time
 
-from harness import browser, stories, teamcase
+from harness import browser, stories, teamcase, usersfile
 from harness.httpclient import Events, Web
 
 import cases  # in tests/cli
@@ -266,3 +266,24 @@ class Page(SignInCase):
         page.driver.refresh()  # with a used ticket
         page.wait_for_text(MARKUP)
         self.assertEqual(page.run("return [document.contentType, window.pwned]"), ["text/plain", None])
+
+
+class Users(usersfile.UsersCase):
+    def test_token_shows_name_and_rights(self):
+        browser.skip_unless_installed()
+        with self.serve(), browser.Browser() as page:
+            tasks = {queue: self.hold_task("both", queue, name="in-" + queue) for queue in ("render", "sales")}
+            self.set_users(alice=self.line("alice", "render,sales.read"), bob=self.line("bob", None, "2020-01-01"))
+            page.origin = self.web.url
+            page.open("/task/" + tasks["render"])
+            page.enter_key(self.tokens["bob"])
+            page.wait_for_text("has expired")
+            self.assertNotIn("single sign-on", page.text())
+            page.enter_key(self.tokens["alice"])
+            page.wait_for_text("Sign out (alice@example.org)", "in-render")
+            self.assertEqual(page.texts("main .verb"), ["Release", "Cancel"])
+            self.assertEqual(page.layout_problems((320, 1000, 1440)), [])
+            page.visit("/task/" + tasks["sales"], "in-sales", "zkq cancel")
+            self.assertEqual(page.texts("main .verb"), [])
+            self.set_users(alice=None)
+            page.wait_for_text("Access key or personal token")

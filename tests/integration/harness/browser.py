@@ -180,6 +180,18 @@ class Browser:
         self.wait_for_text("Access key")
         self.driver.find_element("id", "key").send_keys(key.strip(), Keys.ENTER)
 
+    def use_proxy(self, origin, password=None):
+        """Selects a proxy whose certificate is self-signed. password is "NAME:PASSWORD", as a user would type it."""
+        self.origin = origin
+        self.devtools("Security.setIgnoreCertificateErrors", ignore=True)
+        if password:  # a page whose address has a password cannot use fetch(), so it is given for a file
+            self.driver.get(origin.replace("://", "://%s@" % password) + "/console/icon.svg")
+            self.run("localStorage.clear()")  # the status 401 for an ended session makes the browser ask again
+
+    def use_single_sign_on(self):
+        self.wait_for_text("Use single sign-on")
+        self.click(".proxy button")
+
     def open(self, path, *texts):
         """Loads a view, and waits until it shows all of the texts."""
         self.check_errors()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A container with its own systemd, on an overlay of this machine's root file system. Needs root and systemd-nspawn."""
+import contextlib
 import ctypes
 import glob
 import json
@@ -18,6 +19,7 @@ from harness.zkserver import wait_until
 
 SERVERS = "zk1:2181,zk2:2181,zk3:2181"  # of the README
 PR_SET_PDEATHSIG = 1
+CLONE_NEWNET = 0x40000000
 INSTALL = """set -e
 install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-store /opt/build/zkq-worker
 install -D -t /usr/local/bin /opt/build/.libs/zkq /opt/build/.libs/zkq-web
@@ -173,6 +175,21 @@ class Machine:
         if check and done.returncode:
             raise AssertionError("%s: exit %d: %s%s" % (line, done.returncode, done.stdout, done.stderr))
         return done.stdout
+
+    @contextlib.contextmanager
+    def network(self):
+        """Moves this thread, and the programs that it starts meanwhile, into the container's network."""
+
+        def enter(namespace):
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
+
+        with open("/proc/thread-self/ns/net", "rb") as own, open("/proc/%s/ns/net" % self.first(), "rb") as other:
+            enter(other)
+            try:
+                yield
+            finally:
+                enter(own)
 
     def console(self):
         with open(self.folder + "/console", encoding="utf-8", errors="replace") as console:

@@ -1,17 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
 """zkq-web behind Debian's Caddy and HAProxy, which can turn an aborted response into a complete one, and below
-a path of nginx.
+a path of nginx. Single sign-on follows the recipes of zkq-users(7); one of them needs oauth2-proxy in PATH, which
+conda-forge has.
 
 The proxies use TLS, so that curl selects HTTP/2, and close connections that are idle for IDLE_S.
 """
+import base64
 import concurrent.futures
+import contextlib
+import http.client
+import http.server
+import json
 import os
 import shutil
 import socket
+import ssl
 import subprocess
+import threading
 import unittest
+import urllib.parse
 
-from harness import manpages, stories
+from console.test_actions import act
+from harness import manpages, stories, usersfile
 from harness.browser import Browser
 from harness.httpclient import Web, ci_recipes, serve
 from harness.recipes import read, write
@@ -244,3 +254,117 @@ class Nginx(unittest.TestCase):
             self.assertNotRegex(read(cluster.folder + "/access.log"), '" 404 ')
             page.open("/plain", "Slots in use")
             page.open("/v1/tasks/%s/output" % task["id"], "42 rows")
+
+
+def find_free_port():
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        return unused.getsockname()[1]
+
+
+class Provider(http.server.BaseHTTPRequestHandler):
+    """An OAuth 2 server at which carol is signed in."""
+
+    def do_GET(self):
+        query = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(self.path).query))
+        self.send_response(302 if "redirect_uri" in query else 200)
+        if "redirect_uri" in query:
+            reply = urllib.parse.urlencode({"code": "code", "state": query["state"]})
+            self.send_header("Location", query["redirect_uri"] + "?" + reply)
+        self.end_headers()
+        self.wfile.write(json.dumps({"access_token": "token", "email": "carol@example.org"}).encode())
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
+
+    def log_message(self, *_):
+        pass
+
+
+@unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
+class SingleSignOn(usersfile.UsersCase):
+    def start_recipe(self, part, port, oauth_port=0):
+        """Starts nginx with the example that contains this text. Only its addresses and directories are changed."""
+        cluster, folder = self.cluster, self.cluster.folder
+        self.port = port
+        commands = usersfile.guide_example("sed -i").replace("sudo ", "").replace("/etc/nginx", folder)
+        proof = self.run_as("bob", "-ec", commands, program=["sh"])
+        self.assertEqual(os.stat(folder + "/zkq-sign-in").st_mode & 0o777, 0o600)
+        self.set_users(proxy="sso - never " + proof)
+        make_certificate(folder)
+        server = usersfile.guide_example(part)
+        for shown, real in (
+            (":8642", ":%d" % self.web.port),
+            (":4180", ":%d" % oauth_port),
+            ("listen 443", "listen 127.0.0.1:%d" % port),
+            ("zkq-cert.pem", "cert.pem"),
+            ("zkq-key.pem", "key.pem"),
+            ("/etc/nginx", folder),
+        ):
+            server = server.replace(shown, real)
+        write(folder + "/nginx.conf", NGINX.partition("    server")[0].format() + server + "\n}\n")
+        command = ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"]
+        cluster.daemons.append(stories.Daemon("proxy", command, cluster.environment, folder))
+        cluster.wait(lambda: os.path.exists(folder + "/nginx.pid"), 60, "nginx listens")
+
+    def post(self, path, password, **headers):
+        """Asks the proxy for a session, and returns the status."""
+        context = ssl.create_default_context(cafile=self.cluster.folder + "/cert.pem")
+        headers["Authorization"] = "Basic " + base64.b64encode(password.encode()).decode()
+        with contextlib.closing(http.client.HTTPSConnection("localhost", self.port, context=context)) as connection:
+            connection.request("POST", path, '{"key":""}', headers)
+            return connection.getresponse().status
+
+    def check_recipe(self, password=None):
+        forged = {"Zkq-Sign-In": "x carol@example.org", "X-Auth-Request-Email": "carol@example.org"}
+        for path in "/v1/session", "/v1/session/", "/v1//session", "/v1/%73ession", "//x/v1/session", "/v1/queue.list":
+            self.assertNotEqual(self.post(path, "carol@example.org:wrong", **forged), 200, path)
+        variables = {"ZKQ_URL": "https://localhost:%d" % self.port, "no_proxy": "*"}
+        variables["SSL_CERT_FILE"] = self.cluster.folder + "/cert.pem"
+        task = self.run_as("alice", "submit", "--hold", "--name=import", "true", **variables)
+        with Browser() as page:
+            page.use_proxy("https://127.0.0.1:%d" % self.port, password)
+            page.open("/task/" + task)
+            page.use_single_sign_on()
+            page.wait_for_text("Sign out (carol@example.org)")
+            act(page, "Cancel", "Cancel import?")
+            last = self.audit()[-1]
+            self.assertEqual((last["user"], last["changed"]), ("carol@example.org", [{"id": task}]))
+            write(self.users_file, read(self.users_file).replace("carol", "#"), 0o640)
+            page.wait_for_text("not signed in")
+            page.use_proxy(page.origin, password)
+            page.open("/")
+            page.use_single_sign_on()
+            page.wait_for_text("no valid line for your name")
+
+    def test_passwords(self):
+        with self.serve("--behind-proxy", "--allow-host=localhost") as cluster:
+            write(cluster.folder + "/zkq-passwords", "carol@example.org:{PLAIN}secret\nmallory:{PLAIN}secret\n")
+            self.start_recipe("auth_basic", find_free_port())
+            self.assertEqual(self.post("/v1/session", "carol@example.org:secret"), 200)
+            self.assertEqual(self.post("/v1/session", "mallory:secret", **{"Zkq-Sign-In": "x carol@example.org"}), 401)
+            self.check_recipe("carol%40example.org:secret")
+
+    @unittest.skipUnless(shutil.which("oauth2-proxy"), "needs oauth2-proxy")
+    def test_oauth2_proxy(self):
+        provider = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Provider))
+        threading.Thread(target=provider.serve_forever, daemon=True).start()
+        self.addCleanup(provider.shutdown)
+        with self.serve("--behind-proxy", "--allow-host=localhost") as cluster:
+            port = find_free_port()
+            command = ["oauth2-proxy", "--http-address=127.0.0.1:%d" % port, "--reverse-proxy", "--set-xauthrequest"]
+            # This provider needs no signed tokens.
+            command += ["--provider=keycloak", "--client-id=zkq", "--client-secret=secret", "--email-domain=*"]
+            command += [
+                "--%s-url=http://127.0.0.1:%d/" % (one, provider.server_port) for one in ("login", "redeem", "validate")
+            ]
+            command.append("--cookie-secret=" + "x" * 32)
+            cluster.daemons.append(stories.Daemon("oauth2-proxy", command, cluster.environment, cluster.folder))
+
+            def listens():
+                with socket.socket() as probe:
+                    return probe.connect_ex(("127.0.0.1", port)) == 0
+
+            cluster.wait(listens, 60, "oauth2-proxy listens")
+            self.start_recipe("auth_request", find_free_port(), port)
+            self.check_recipe()

@@ -6,15 +6,21 @@ and systemd-nspawn.
 """
 import glob
 import json
+import os
+import re
+import shlex
 import subprocess
 import tempfile
 import unittest
 
-from harness import nspawn, stories
+from console.test_actions import act
+from harness import browser, nspawn, stories
 from harness.stories import OPTIONS
+from harness.usersfile import guide_example
 from harness.zkserver import wait_until
 from install import shutdown
 
+PASSWORD = "anna%40example.org:secret"  # as in a URL
 PIPELINE = """stages:
   extract: {shell: seq 3000000 > rows, return: rows}
   parts: {array: 1-20, receive: extract, shell: "split -n l/{}/20 rows | tr 0 x > part{}", return: "part{}"}
@@ -130,6 +136,80 @@ class Packages(unittest.TestCase):
                     'c.add_auth("digest", "%s"); print(c.get_children("/zkq"))\'' % (servers, key)
                 ),
             )
+
+    def set_up_users(self, machine):
+        """Follows zkq-users(7), and returns the function that runs a command as the CI system."""
+
+        def follow(part):
+            return machine.run("set -e\n" + guide_example(part))
+
+        def append(path, text):
+            machine.run("printf '%%s\\n' %s >> %s" % (shlex.quote(text), path))
+
+        def run_as_ci(command, **options):
+            variables = "PATH=/usr/bin:/bin HOME=/home/ci SSL_CERT_FILE=/etc/nginx/zkq-cert.pem"
+            return machine.run("cd /home/ci && runuser -u ci -- env -i %s %s" % (variables, command), **options)
+
+        # What the guide takes for granted: a queue with a worker, a host name, a certificate, passwords and an account.
+        machine.run(
+            "set -e; zkq queue create data; printf '[worker]\\nqueues = default,data\\n' >> /etc/zkq/zkq.conf; "
+            "systemctl restart zkq-worker; echo 127.0.0.1 zkq.example.org >> /etc/hosts; "
+            "useradd -m ci; cd /etc/nginx; rm -f sites-enabled/default; "
+            "echo 'anna@example.org:{PLAIN}secret' > zkq-passwords; chmod 644 zkq-passwords; "
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=zkq.example.org "
+            "-addext subjectAltName=DNS:zkq.example.org -keyout zkq-key.pem -out zkq-cert.pem; chmod 644 zkq-cert.pem"
+        )
+        follow("--unix-group=zkq-web")
+        append("/etc/zkq/zkq.conf", guide_example("[web]"))
+        follow("touch /etc/zkq/users")
+        command = guide_example("$ zkq token").splitlines()[0].removeprefix("$ ")
+        proofs = iter([run_as_ci(command).strip(), follow("sed -i").strip()])
+        append("/etc/zkq/users", re.sub(r"sha256:\S+", lambda _: next(proofs), guide_example("# NAME")))
+        machine.run("runuser -u zkq-web -- env -i PATH=/usr/bin:/bin zkq web --check-config")
+        append("/etc/nginx/conf.d/zkq.conf", guide_example("auth_basic"))
+        follow("reload-or-restart nginx")
+        return run_as_ci
+
+    def test_personal_access(self):
+        """An administrator adds a person and a CI system. The person signs in through nginx and cancels a task, the
+        audit file names that person, and removing the line signs them out."""
+        browser.skip_unless_installed()
+        if not os.path.exists("/usr/sbin/nginx") or not os.path.exists("/usr/sbin/logrotate"):
+            self.skipTest("needs the packages nginx and logrotate")
+        with nspawn.Machine() as machine:
+            self.start(machine, "/opt/build")
+            run_as_ci = self.set_up_users(machine)
+            self.assertEqual(run_as_ci(guide_example("run -- uname")), "Linux\n")
+            task = run_as_ci("zkq --url https://zkq.example.org submit --name=import sleep 1000").strip()
+            self.assertEqual(
+                machine.run("runuser -u zkq-web -- find /etc/zkq/keys -type f -readable | sort"),
+                "/etc/zkq/keys/data\n/etc/zkq/keys/read\n",
+            )
+            self.assertEqual(run_as_ci("find /etc/zkq/keys /etc/nginx/zkq-sign-in -type f -readable", check=False), "")
+
+            with machine.network(), browser.Browser() as page:
+                page.use_proxy("https://127.0.0.1", PASSWORD)
+                page.open("/task/" + task)
+                page.use_single_sign_on()
+                page.wait_for_text("Sign out (anna@example.org)", "Running")
+                act(page, "Cancel", "Cancel import?")
+                self.assertEqual(machine.end(task)[0], "cancelled")
+                machine.run("sed -i '/^anna@/d' /etc/zkq/users")
+                page.wait_for_text("not signed in")
+                page.use_proxy(page.origin, PASSWORD)
+                page.open("/")
+                page.use_single_sign_on()
+                page.wait_for_text("no valid line for your name")
+
+            search = re.sub(r"data\.0\.\w+", task, guide_example("sudo grep").splitlines()[0].removeprefix("$ "))
+            lines = map(json.loads, machine.run(search).splitlines())
+            self.assertEqual(
+                [(line["method"], line["user"]) for line in lines if line.get("changed")],
+                [("task.submit", "ci"), ("task.cancel", "anna@example.org")],
+            )
+            machine.run("logrotate --force /etc/logrotate.d/zkq-web && test -s /var/log/zkq-web/audit.1")
+            run_as_ci(guide_example("run -- uname"))
+            self.assertIn('"user":"ci"', machine.run("cat /var/log/zkq-web/audit"))
 
     def test_tasks_stop_first_at_shutdown(self):
         with nspawn.Machine() as machine:
