@@ -52,7 +52,7 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
 #define GUIDE_TOPICS "tutorial cookbook files pipelines schedules jobs yaml hooks"
-#define OPERATION_TOPICS "install kubernetes security users limits guarantees"
+#define OPERATION_TOPICS "install kubernetes security users sharing limits guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
 #define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " PROGRAMMING_TOPICS
 
