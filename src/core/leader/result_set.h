@@ -36,6 +36,15 @@ struct wanted_token {
 	UT_hash_handle hh;
 };
 
+/* Why results are removed. */
+enum removal_cause {
+	CAUSE_AGE,
+	CAUSE_COUNT,
+	CAUSE_BYTES,
+	CAUSE_MEMORY,
+	CAUSE_LAST_RESORT, /* kept results have outgrown the memory budget */
+};
+
 struct result_set {
 	uint32_t seg;
 	UT_hash_handle hh;
@@ -101,6 +110,10 @@ struct result_set {
 	} oldest;         /* no ordinary result is older; zeros = unknown */
 	int64_t swept_ms; /* when the last sweep ended */
 	int64_t not_before_ms;
+	bool active; /* a write of done/<seg> or a sweep is in progress; the following members describe a removal */
+	enum removal_cause cause;
+	struct sweep *sweep;
+	struct creation survivor; /* with CAUSE_AGE: the oldest result that was too young */
 };
 
 /* Returns whether the set has been measured, and its segment has been neither closed nor deleted since. */
