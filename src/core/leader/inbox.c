@@ -270,7 +270,10 @@ refuse_for_budget(struct arena *arena, struct inbox_task *task, enum account acc
 {
 	const struct budget budget = task->queue->rules->memory_budget.budget;
 
-	task->invalid = xstrdup(budget_explain_refusal(arena, &budget, account));
+	if (account == ACCOUNT_TASKS)
+		task->invalid = xstrdup(budget_explain_full(arena, &budget));
+	else
+		task->invalid = xstrdup(budget_explain_refusal(arena, &budget, account));
 	task->refused = true;
 }
 

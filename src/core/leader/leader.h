@@ -12,6 +12,7 @@
 #include "core/leader/admit.h"
 #include "core/leader/alias.h"
 #include "core/leader/assign.h"
+#include "core/leader/back_pressure.h"
 #include "core/leader/candidate_record.h"
 #include "core/leader/checkpoint.h"
 #include "core/leader/create_task.h"
@@ -67,6 +68,7 @@ struct queue_rules {
 	struct alias_queue alias;
 	struct create_task_queue create_task;
 	struct memory_budget_queue memory_budget;
+	struct back_pressure_queue back_pressure;
 	struct retention_queue retention;
 	struct segment_roll_tail segment_roll;
 	/* The following members are private to their files, and NULL while the rule is not active. */

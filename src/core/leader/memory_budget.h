@@ -22,7 +22,8 @@ struct memory_budget_rule {
 struct memory_budget_queue {
 	struct budget budget; /* the leader's own view; limit is 0 before the first estimate */
 	bool full;            /* the queue accepts no more tasks */
-	bool publishing;      /* the transaction that publishes the value of "full" is pending */
+	int publishing;       /* the number of pending transactions that publish the value of "full" */
+	uint32_t guesses;     /* how many segments after the known tail the next attempt to set the flag also tries */
 };
 
 void memory_budget_run(struct dispatcher *d);

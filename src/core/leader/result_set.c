@@ -242,14 +242,17 @@ result_set_is_current(const struct result_set *set)
 	return result_set_is_known(set) && set->tasks_gone == count_ended_tasks(set);
 }
 
-/* The read has a low priority, because there may be many segments, and a new leader has more urgent reads. */
+/*
+ * The reads of the first pass have a low priority, because there may be many segments, and a new leader has more urgent
+ * reads. Later ones do not, because a busy leader would then never notice that it must remove results.
+ */
 static struct read *
 start_read(struct tree *tree, struct result_set *set, enum zk_request_kind kind, struct node node,
     read_callback *callback)
 {
 	struct read *read = read_new(tree, kind, node, kind == REQ_GET ? REC_STAMP : REC_NONE, false, callback, set);
 
-	read->late = true;
+	read->late = !set->queue->rules->retention.counted;
 	read_want(tree, read);
 	return read;
 }

@@ -46,6 +46,8 @@ struct swept_failures {
 struct sweep *sweep_new(struct dispatcher *d, const struct sweep_conf *conf);
 /* Returns whether the sweep has given up. Call this in conf->end. */
 bool sweep_has_failed(const struct sweep *sweep);
+/* Returns whether the sweep has certainly deleted a child. */
+bool sweep_has_deleted(const struct sweep *sweep);
 /* Call this in conf->end. The count is 0 if the sweep has failed. */
 struct swept_failures sweep_open_failures(const struct sweep *sweep);
 /* Returns the *count results in a listing of done/<seg>, sorted by token. The array is allocated in arena. */

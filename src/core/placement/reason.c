@@ -31,6 +31,8 @@ static const struct {
 	    "the leader must be able to read its znodes; the dispatcher's log names the unreadable one" },
 	[REASON_QUEUE_PAUSED] = { "QueuePaused", "resume the queue: zkq queue resume" },
 	[REASON_STORE_DOWN] = { "StoreDown", "start zkq-store, which has its files; see zkq doctor" },
+	[REASON_THROTTLED] = { "Throttled",
+	    "no action needed: back pressure holds the queue until the leader has removed old results from ZooKeeper" },
 	[REASON_JOB_LIMIT] = { "JobLimit",
 	    "another task of its job must end; or raise the limit: zkq update -j N JOB" },
 	[REASON_CLASS_UNKNOWN] = { "ClassUnknown",

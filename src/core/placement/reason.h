@@ -23,6 +23,7 @@ enum reason {
 	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
 	REASON_STORE_DOWN,    /* its input is in the store, of which no instance is announced */
+	REASON_THROTTLED,     /* its queue is under back pressure, until the leader has removed old results */
 	REASON_JOB_LIMIT,     /* the job has reached its limit of running members */
 	REASON_CLASS_UNKNOWN, /* the znode of the task's class does not exist */
 	REASON_CLASS_INVALID, /* the class is unreadable, or does not match its hash */

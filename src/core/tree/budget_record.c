@@ -5,6 +5,7 @@
 #include "core/tree/budget_record.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "core/tree/read.h"
 
@@ -17,12 +18,27 @@ budget_record_set(struct tree *tree, const struct rec_budget *record)
 	arena_free(arena);
 	struct rec_usage *usage = arena_alloc(arena, ((size_t)record->usage_count + 1) * sizeof *usage);
 
+	tree->place_due |= tree->any_throttled; /* the back pressure may have ended */
+	tree->any_throttled = false;
 	for (int i = 0; i < record->usage_count; i++) {
 		usage[i] = record->usage[i];
 		usage[i].queue = arena_string(arena, usage[i].queue);
+		tree->any_throttled |= usage[i].throttled;
 	}
+	tree->place_due |= tree->any_throttled;
 	tree->budget = *record;
 	tree->budget.usage = usage;
+}
+
+bool
+budget_record_throttles(const struct tree *tree, const char *queue)
+{
+	if (!tree->any_throttled)
+		return false;
+	for (int i = 0; i < tree->budget.usage_count; i++)
+		if (tree->budget.usage[i].throttled && strcmp(tree->budget.usage[i].queue, queue) == 0)
+			return true;
+	return false;
 }
 
 static void

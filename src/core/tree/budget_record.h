@@ -11,3 +11,5 @@
 void budget_record_start(struct tree *tree);
 /* Replaces tree.budget by a deep copy of record, which must not be tree.budget itself. */
 void budget_record_set(struct tree *tree, const struct rec_budget *record);
+/* Returns whether the record shows the named queue under back pressure. */
+bool budget_record_throttles(const struct tree *tree, const char *queue);
