@@ -143,6 +143,8 @@ struct client *client_new(struct ensemble *ensemble, const struct client_callbac
     int32_t timeout_ms);
 /* Sets the digest ids of the client, each followed by a newline. Until then, it is exempt from all ACLs. */
 void client_authenticate(struct client *client, const char *ids);
+/* From now on, the requests of the client take that much longer to reach its server. */
+void client_set_distance(struct client *client, int64_t distance_us);
 /* Copies all it needs. Without a connection the reply is RC_NOTSENT. */
 void client_send(struct client *client, uint64_t cookie, const struct raw_request *request);
 /* What becomes of the next request that is sent. */

@@ -53,6 +53,7 @@ send_up(struct conn *conn, struct call *call)
 	struct ensemble *ensemble = conn->ensemble;
 	int64_t at_us = ensemble->agenda->now_us + delay_of(ensemble, ensemble->conf.latency_us);
 
+	at_us += conn->client->distance_us;
 	if (at_us < conn->up_us)
 		at_us = conn->up_us;
 	conn->up_us = at_us;
@@ -129,6 +130,12 @@ client_send(struct client *client, uint64_t cookie, const struct raw_request *re
 		return;
 	}
 	send_up(conn, call);
+}
+
+void
+client_set_distance(struct client *client, int64_t distance_us)
+{
+	client->distance_us = distance_us;
 }
 
 void

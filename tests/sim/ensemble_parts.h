@@ -122,8 +122,9 @@ struct client {
 	struct session *session;
 	uint64_t attempt; /* generation of connection attempts */
 	int64_t silent_until_us;
-	int tied;         /* to this server, or -1 */
-	bool was_applied; /* what is being told as unknown */
+	int64_t distance_us; /* of client_set_distance() */
+	int tied;            /* to this server, or -1 */
+	bool was_applied;    /* what is being told as unknown */
 	int64_t last_zxid;
 	struct mishap mishap; /* of the next request */
 	struct call *out, *out_last;

@@ -90,6 +90,7 @@ endif
 	%D%/story_bridge.c \
 	%D%/story_budget.c \
 	%D%/story_faults.c \
+	%D%/story_flood.c \
 	%D%/story_following.c \
 	%D%/story_health.c \
 	%D%/story_history.c \
