@@ -127,3 +127,20 @@ class Features(unittest.TestCase):
             ids = client.zkq("submit", "--stream=-", text='{"noop":true}\n' * 1000).stdout.split()
             cluster.wait_ended(1000, mixed.DEADLINE_S)
             cluster.judge(ids, {"done"})
+
+    def test_old_leader_ends_back_pressure(self):
+        """A leader can be lost while a queue is throttled. An old successor runs the tasks, and removes the mark."""
+        with mixed.Cluster(OLD) as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            first.terminate()
+            path = stories.ROOT + "/queues"
+            usage = {"queue": "default", "throttled": True}
+            budget = {"v": 1, "tree_memory": 64 << 20, "used": 72 << 20, "queue_count": 1, "queues": [usage]}
+            cluster.client.set(path, json.dumps(budget).encode())
+            client = mixed.Client(cluster, "user", NEW, by_url=False)
+            task = client.submit("true")
+            cluster.dispatcher("d2")
+            client.zkq("wait", task)
+            cluster.wait(lambda: "throttled" not in str(cluster.record(path)), mixed.DEADLINE_S, "the mark is gone")
