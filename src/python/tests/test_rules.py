@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Python follows the rules of the command line. Each table of cases is applied to both."""
+import asyncio
 import ctypes
 import http.server
 import json
@@ -76,6 +77,28 @@ def test_default_queue(recorder, tmp_path, monkeypatch, variable, configuration,
         with client, pytest.raises(zkq.Error):
             client.submit(["true"])
     assert recorder.queues == [expected] * 5
+
+
+def test_queue_of_a_token_does_not_block_the_event_loop(monkeypatch):
+    """The server runs in the loop of the client, so it can answer only if the client yields."""
+    monkeypatch.setenv("ZKQ_CONFIG", "/dev/null")
+    monkeypatch.setenv("ZKQ_QUEUE", "")
+    paths = []
+
+    async def refuse(reader, writer):
+        paths.append((await reader.readuntil(b"}")).decode().split()[1])
+        writer.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
+        writer.close()
+
+    async def submit():
+        async with await asyncio.start_server(refuse, "127.0.0.1", 0) as server:
+            url = "http://127.0.0.1:%d" % server.sockets[0].getsockname()[1]
+            async with zkq.Client(url, auth=limited("token.user")) as client:
+                with pytest.raises(zkq.Error):
+                    await client.submit.aio(["true"])
+                assert paths[:1] == ["/v1/identity.get"]
+
+    asyncio.run(submit())
 
 
 def test_every_submission_uses_the_default_queue(url, name, monkeypatch, until):
