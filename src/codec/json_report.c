@@ -115,12 +115,67 @@ read_known(struct reader *reader, void *record)
 	candidate->known = list;
 }
 
+static void
+write_shares(struct text *text, const void *record)
+{
+	const struct rec_candidate *candidate = record;
+
+	if (!candidate->share_count)
+		return;
+	text_key(text, "shares");
+	text_append(text, "{");
+	for (int i = 0; i < candidate->share_count; i++) {
+		const struct rec_share *share = &candidate->shares[i];
+
+		text_key(text, share->queue);
+		text_append(text, "{");
+		text_int(text, "held", share->held);
+		text_int(text, "due", share->due);
+		text_string(text, "resource", share->resource[0] ? share->resource : NULL);
+		if (share->priority >= 0)
+			text_int(text, "priority", share->priority);
+		text_append(text, "}");
+	}
+	text_append(text, "}");
+}
+
+/* Returns false if the item is invalid. That does not invalidate the record, on which the election depends. */
+static bool
+read_share(struct arena *arena, const char *queue, json_t *item, struct rec_share *share)
+{
+	struct reader reader = { .arena = arena, .object = item };
+	const char *resource = read_string(&reader, "resource");
+
+	if (strlen(queue) > QUEUE_NAME_MAX || (resource && strlen(resource) > RESOURCE_NAME_MAX))
+		return false;
+	strcpy(share->queue, queue);
+	strcpy(share->resource, resource ? resource : "");
+	share->held = (int)read_int(&reader, "held", 0, SHARE_WHOLE, 0);
+	share->due = (int)read_int(&reader, "due", 1, SHARE_WHOLE, 0);
+	share->priority = (int)read_int(&reader, "priority", PRIORITY_MIN, PRIORITY_MAX, -1);
+	return !reader.why && share->due > 0;
+}
+
+static void
+read_shares(struct reader *reader, void *record)
+{
+	struct rec_candidate *candidate = record;
+	json_t *object = read_field(reader, "shares"), *item;
+	struct rec_share *shares = arena_alloc(reader->arena, (json_object_size(object) + 1) * sizeof *shares);
+	const char *queue;
+
+	json_object_foreach (object, queue, item)
+		if (json_is_object(item) && read_share(reader->arena, queue, item, &shares[candidate->share_count]))
+			candidate->share_count++;
+	candidate->shares = shares;
+}
+
 const struct field candidate_fields[] = { FIELD(rec_candidate, "name", name), PROCESS(rec_candidate, ),
 	FIELD(rec_candidate, "http", http), FIELD(rec_candidate, "console_url", console_url),
 	TIME(rec_candidate, "at", at_wall_ms), FIELD(rec_candidate, "importing", importing),
 	FIELD(rec_candidate, "keys", keys), FIELD(rec_candidate, "ready", ready),
 	FIELD(rec_candidate, "max_rate", max_rate), FIELD(rec_candidate, "version", version),
-	OWN(write_known, read_known), END };
+	OWN(write_known, read_known), OWN(write_shares, read_shares), END };
 
 /* ---- workers ---- */
 

@@ -341,6 +341,52 @@ START_TEST(shares_are_reported)
 }
 END_TEST
 
+/* Returns the leader's candidate znode. */
+static const struct znode *
+find_candidate(void)
+{
+	const struct tree *tree = ensemble_tree(story_cluster(story)->ensemble);
+	const struct znode *oldest = tree_find(tree, SIM_ROOT "/candidates")->children;
+
+	while (oldest->next)
+		oldest = oldest->next;
+	return oldest;
+}
+
+static int
+count_writes_in_a_minute(void)
+{
+	const int before = find_candidate()->stat.version;
+
+	run_ms(MINUTE_MS);
+	return find_candidate()->stat.version - before;
+}
+
+START_TEST(shares_are_published_only_when_they_change)
+{
+	static const char shares[] = "\"default\":{\"held\":1000000,\"due\":500000,\"priority\":5}";
+
+	begin(1, 4);
+	add((struct flood){ "default", 1, .run_ms = ENDLESS_MS, .count = 5 });
+	run_ms(5 * SECOND_MS);
+	const int writes_alone = count_writes_in_a_minute();
+	ck_assert_ptr_null(strstr(find_candidate()->blob->data, "shares"));
+
+	const uint64_t rival = add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 1 });
+	run_ms(5 * SECOND_MS);
+	ck_assert_ptr_nonnull(strstr(find_candidate()->blob->data, shares));
+	ck_assert_int_le(count_writes_in_a_minute(), writes_alone + 2);
+	replace_leader();
+	run_ms(conf.session_timeout_ms + 5 * SECOND_MS);
+	ck_assert_ptr_nonnull(strstr(find_candidate()->blob->data, shares));
+
+	user_cancel(cluster_actor(story_cluster(story), "s1"), rival);
+	run_ms(5 * SECOND_MS);
+	ck_assert_ptr_null(strstr(find_candidate()->blob->data, "shares"));
+	end();
+}
+END_TEST
+
 START_TEST(reservations_are_reported)
 {
 	begin(1, 4);
@@ -384,6 +430,7 @@ story_share(void)
 	tcase_add_test(tcase, queue_that_is_ahead_is_not_shut_out);
 	tcase_add_loop_test(tcase, no_task_starves_in_random_floods, 0, test_all() ? 200 : 4);
 	tcase_add_test(tcase, shares_are_reported);
+	tcase_add_test(tcase, shares_are_published_only_when_they_change);
 	tcase_add_test(tcase, reservations_are_reported);
 	suite_add_tcase(suite, tcase);
 	return suite;

@@ -538,6 +538,32 @@ START_TEST(leader_state_in_the_candidate_record)
 }
 END_TEST
 
+START_TEST(shares_in_the_candidate_record)
+{
+	static const char strange[] = "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,\"shares\":{\"a\":7,\"b\":{},"
+				      "\"c\":{\"due\":0},\"d\":{\"due\":1,\"priority\":10},\"e\":{\"due\":1},"
+				      "\"this-name-is-too-long-for-any-queue\":{\"due\":1}}}";
+	const struct rec_share shares[] = { { "render", "gpu", 750000, 500000, 0 }, { "etl", "", 0, 500000, -1 } };
+	struct record again,
+	    record = { .kind = REC_CANDIDATE,
+		    .candidate = {
+			.name = "d1", .host = "h", .pid = 7, .at_wall_ms = NOW, .shares = shares, .share_count = 2 } };
+	const char *why;
+
+	round_trip(&record, &again,
+	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,\"start\":0,\"at\":\"2026-11-20T08:31:02.114Z\","
+	    "\"shares\":{\"render\":{\"held\":750000,\"due\":500000,\"resource\":\"gpu\",\"priority\":0},"
+	    "\"etl\":{\"held\":0,\"due\":500000}}}");
+	ck_assert_int_eq(again.candidate.share_count, 2);
+	EQ(again.candidate.shares[0].resource, "gpu");
+	ck_assert_int_eq(again.candidate.shares[0].priority, 0);
+	ck_assert_int_eq(again.candidate.shares[1].priority, -1);
+	ck_assert(record_decode(&arena, REC_CANDIDATE, strange, strlen(strange), &again, &why));
+	ck_assert_int_eq(again.candidate.share_count, 1);
+	EQ(again.candidate.shares[0].queue, "e");
+}
+END_TEST
+
 START_TEST(other_records)
 {
 	static const char *const queues[] = { "default", "render" };
@@ -1685,6 +1711,7 @@ main(void)
 	tcase_add_test(cases, reports_name_many_classes_that_fail);
 	tcase_add_test(cases, bad_reports);
 	tcase_add_test(cases, leader_state_in_the_candidate_record);
+	tcase_add_test(cases, shares_in_the_candidate_record);
 	tcase_add_test(cases, other_records);
 	tcase_add_test(cases, requests);
 	tcase_add_test(cases, invalid_requests);

@@ -105,15 +105,20 @@ print_shares(const json_t *task)
 {
 	const long long others = get_count(task, "in_other_queues");
 	const json_t *next = json_object_get(task, "next_queue");
+	const bool unknown = get_bool(task, "shares_unknown"); /* "others" then lacks the unreadable queues */
 
-	if (get_bool(task, "shares_unknown")) {
+	if (unknown && !json_object_get(task, "share")) {
 		print_out("Shares    its queue uses %g slot%s; queues that your keys cannot read may go first\n",
 		    get_real(task, "slots_used"), get_real(task, "slots_used") == 1 ? "" : "s");
 		return;
 	}
-	if (others == 0 && !next)
+	if (others == 0 && !next && !unknown)
 		return;
-	print_out("Shares    %lld of its priority wait%s in other queues; its own queue ", others, verb_ending(others));
+	if (unknown)
+		print_out("Shares    its queue ");
+	else
+		print_out("Shares    %lld of its priority wait%s in other queues; its own queue ", others,
+		    verb_ending(others));
 	if (json_object_get(task, "share"))
 		print_share(task);
 	else
@@ -121,6 +126,8 @@ print_shares(const json_t *task)
 	if (next) {
 		print_labelled("", "queue %s goes first: it ", get_string(next, "name"));
 		print_share(next);
+	} else if (unknown) {
+		print_labelled("", "queues that your keys cannot read may go first\n");
 	}
 }
 

@@ -4,8 +4,9 @@
  *
  * The record publishes facts that observers cannot derive from the tree: the assignment rate limit, the workers that
  * get no tasks (because their reports are implausible or their znodes are not writable), the znodes that the leader
- * cannot read, and the workers that are reserved for long-waiting tasks. These facts disappear with the candidate
- * znode, and the next leader derives its own.
+ * cannot read, and the workers that are reserved for long-waiting tasks. It also has the shares of the queues, which an
+ * observer can derive only if it may read all of them. These facts disappear with the candidate znode, and the next
+ * leader derives its own.
  *
  * The record is also rewritten every 30 s as a heartbeat. A process can hang and still keep its session, which would
  * block the election forever, so the next candidate removes a leader whose heartbeat stops (predecessor.c). The reply
@@ -14,11 +15,13 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/leader/txn.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
+#include "core/tree/sharing.h"
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
@@ -30,6 +33,8 @@
  * tasks, the reservations can change in every placement round.
  */
 #define KNOWN_PAUSE_MS 1000
+/* The interval for computing the shares, which visits all claims. They can change whenever a task starts or ends. */
+#define SHARES_INTERVAL_MS 3000
 
 struct rec_candidate
 candidate_record_own(const struct dispatcher *d)
@@ -173,6 +178,45 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 	record->known = list;
 }
 
+static void
+add_shares(struct dispatcher *d, struct rec_candidate *record)
+{
+	const size_t size = (size_t)d->rules.candidate_record.share_count * sizeof *record->shares;
+
+	if (!size)
+		return;
+	record->shares = memcpy(arena_alloc(&d->plan->arena, size), d->rules.candidate_record.shares, size);
+	record->share_count = d->rules.candidate_record.share_count;
+}
+
+void
+candidate_record_update_shares(struct dispatcher *d)
+{
+	struct candidate_record_rule *rule = &d->rules.candidate_record;
+	/* The contest dates from the last round, and no round runs without waiting tasks. */
+	const bool competing = d->tree->waiting && d->tree->round.contest.active;
+
+	if (!competing && !rule->share_count)
+		return;
+	if (d->now_ms < rule->shares_at_ms) {
+		plan_wake(d->plan, rule->shares_at_ms);
+		return;
+	}
+	rule->shares_at_ms = d->now_ms + SHARES_INTERVAL_MS;
+	struct rec_share *shares = arena_alloc(&d->plan->arena, sizeof rule->shares);
+
+	sharing_update(d->tree);
+	const int count = sharing_export(d->tree, shares, PUBLISHED_SHARES_MAX);
+	const size_t size = (size_t)count * sizeof *shares;
+
+	if (count == rule->share_count && memcmp(shares, rule->shares, size) == 0)
+		return;
+	memcpy(rule->shares, shares, size);
+	rule->share_count = count;
+	d->tree->known_due = true;
+	plan_wake(d->plan, MAX(d->now_ms, rule->known_at_ms));
+}
+
 void
 candidate_record_run(struct dispatcher *d)
 {
@@ -198,6 +242,7 @@ candidate_record_run(struct dispatcher *d)
 	if (!d->rules.candidate_record.short_form) {
 		record.candidate.ready = d->tree->ready && !d->restore.hold_off_ms;
 		add_leader_facts(d, &record.candidate);
+		add_shares(d, &record.candidate);
 	}
 	txn_set(txn, txn_own_node(d), ANY_VERSION, &record);
 	d->tree->record_due = d->tree->known_due = false;

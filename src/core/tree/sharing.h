@@ -4,8 +4,9 @@
  * the metrics and the diagnosis. core/placement/share.h and core/placement/reservation.h have the rules.
  *
  * The functions work on the tree of a leader and on that of an observer, and need no placement round. The shares follow
- * from the claims and the waiting tasks, so the leader does not publish them. It does publish the reservations, at most
- * once a second. The results cover only the queues that were read. Pointers are valid until the tree changes.
+ * from the claims and the waiting tasks of all queues. The leader publishes them for observers that may not read every
+ * queue. It also publishes the reservations, at most once a second. The other results cover only the queues that were
+ * read. Pointers are valid until the tree changes.
  */
 #pragma once
 
@@ -36,12 +37,20 @@ struct queue_share {
  * for each request, and not for each queue or task.
  */
 void sharing_update(struct tree *tree);
+/* Stores the shares of at most "room" contested queues, as of the last sharing_update(), and returns their number. */
+int sharing_export(const struct tree *tree, struct rec_share *shares, int room);
+/*
+ * Replaces the fractions from sharing_update() with those that the leader has published. An observer calls this if it
+ * may not read some queues, because they may compete too. A queue that the leader has not listed is not contested.
+ */
+void sharing_follow_leader(struct tree *tree);
 /* Returns the queue's share as of the last sharing_update(). */
 struct queue_share sharing_of_queue(const struct queue *queue);
 /*
  * Returns a queue that goes before the task because it holds less for its weight, or NULL if the task does not wait for
  * its queue's share. It does so if such a queue waits, at the task's priority or above, for every worker that the task
- * could use. The result is the one with the smallest share. Call sharing_update() first.
+ * could use. The result is the one with the smallest share. A queue that cannot be read is taken to wait for all
+ * workers that serve it. Call sharing_update() first.
  */
 const struct queue *sharing_find_rival(const struct tree *tree, const struct task *task);
 

@@ -221,6 +221,37 @@ class Teams(TeamCase):
             self.assert_acls_follow_table()
             self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor", "-v").stdout)
 
+    def test_a_team_sees_its_share(self):
+        with self.begin() as cluster:
+            self.start()
+            self.zkq(None, "queue", "set", "sales", "--weight=3")
+            ahead = self.submit("render", "render", "--array=1-4", "--cpus=2", "--", "sleep", "600")
+            cluster.wait(lambda: len(cluster.claims()) == 2, 20, "render has all slots")
+            behind = self.submit("sales", "sales", "--", "sleep", "600")
+
+            def shares(key):
+                return self.zkq(key, "queue", "list", "-o", "name,share,share_due")
+
+            cluster.wait(lambda: "%" in shares("render"), 20, "the leader publishes the shares")
+            self.assertRegex(shares("render"), r"\nrender +100% +25%\n")
+            self.assertRegex(shares("sales"), r"\nsales +0% +75%\n")
+            self.assertIn(
+                "\nShares    its queue holds 100% of the contested slots, and is due 25%\n"
+                "          queue sales goes first: it holds 0% of the contested slots, and is due 75%\n",
+                self.zkq("render", "explain", ahead),
+            )
+            self.assertIn(
+                "\nShares    its queue holds 0% of the contested slots, and is due 75%\n"
+                "          queues that your keys cannot read may go first\n",
+                self.zkq("sales", "explain", behind),
+            )
+            urgent = self.submit("render", "render", "--priority=6", "--", "true")
+            self.assertNotIn("goes first", self.zkq("render", "explain", urgent))
+
+            self.zkq("sales", "cancel", behind)
+            cluster.wait(lambda: "%" not in shares("render"), 20, "the leader withdraws the shares")
+            self.zkq("render", "cancel", ahead)
+
     def test_other_queues_are_closed(self):
         with self.begin() as cluster:
             self.start()
