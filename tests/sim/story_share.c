@@ -215,6 +215,24 @@ START_TEST(no_worker_with_a_service_is_emptied_for_a_suspect)
 }
 END_TEST
 
+/* The large task has a reservation or is pinned, and is then held or cancelled. */
+START_TEST(room_is_freed_when_its_task_stops_waiting)
+{
+	begin(1, 4);
+	struct actor *user = cluster_actor(story_cluster(story), "s1");
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 1 });
+	const uint64_t large = add((struct flood){
+	    "default", 4, .run_ms = MINUTE_MS, .count = 1, .fields = _i / 2 ? ",\"on\":\"w1\"" : "" });
+	run_ms(PAST_RESERVATION_MS);
+	const uint64_t small = add((struct flood){ "second", 1, .run_ms = MINUTE_MS, .count = 1 });
+	ck_assert(!starvation_has_started(floods, small));
+	ck_assert(_i % 2 ? user_hold(user, large) : user_cancel(user, large));
+	run_ms(SECOND_MS);
+	ck_assert(starvation_has_started(floods, small));
+	end();
+}
+END_TEST
+
 START_TEST(preemptible_service_makes_room)
 {
 	begin(1, 4);
@@ -426,6 +444,7 @@ story_share(void)
 	tcase_add_test(tcase, reservation_avoids_a_worker_with_a_service);
 	tcase_add_loop_test(tcase, no_room_is_kept_beside_a_service, 0, 2);
 	tcase_add_test(tcase, no_worker_with_a_service_is_emptied_for_a_suspect);
+	tcase_add_loop_test(tcase, room_is_freed_when_its_task_stops_waiting, 0, 4);
 	tcase_add_test(tcase, preemptible_service_makes_room);
 	tcase_add_test(tcase, queue_that_is_ahead_is_not_shut_out);
 	tcase_add_loop_test(tcase, no_task_starves_in_random_floods, 0, test_all() ? 200 : 4);
