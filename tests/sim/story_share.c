@@ -5,6 +5,7 @@
  */
 #include "story.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "needs.h"
@@ -284,6 +285,76 @@ draw_flood(struct rng *rng, const char *queue)
 	return flood;
 }
 
+/* Changes a setting, a task or a process. The tasks are numbered from 1 to newest. */
+static void
+disturb(struct rng *rng, const char *queue, uint64_t newest)
+{
+	struct cluster *cluster = story_cluster(story);
+	struct actor *user = cluster_actor(cluster, "s1");
+	const uint64_t serial = 1 + rng_below(rng, newest);
+	char worker[16], json[100];
+
+	snprintf(worker, sizeof worker, "w%d", 1 + draw(rng, conf.workers));
+	switch (draw(rng, 10)) {
+	case 0:
+	case 1:
+	case 2:
+		snprintf(json, sizeof json, "{\"v\":1,\"max_priority\":%d", 4 + draw(rng, 6));
+		snprintf(json + strlen(json), sizeof json - strlen(json), ",\"weight\":%d}", 1 + draw(rng, 3));
+		person_configure(cluster, queue, json);
+		break;
+	case 3:
+	case 4:
+		user_update(user, serial, draw(rng, PRIORITY_MAX + 1), -1);
+		break;
+	case 5:
+	case 6:
+		user_migrate(user, serial, worker);
+		break;
+	case 7:
+		user_cancel(user, serial);
+		break;
+	case 8:
+		actor_reboot(cluster_actor(cluster, worker));
+		actor_start(cluster_actor(cluster, worker));
+		break;
+	default:
+		if (cluster_leader(cluster) && draw(rng, 4) == 0)
+			replace_leader();
+	}
+}
+
+/* The assertions check the counters of the shares, and an observer must agree with the leader. */
+START_TEST(changes_while_workers_are_reserved)
+{
+	static const char *const queues[] = { "default", "second", "third" };
+	uint64_t looks = 0, newest = 0;
+	struct rng rng;
+
+	rng_seed(&rng, story_seed((uint64_t)_i));
+	configure(2 + draw(&rng, 2), 4);
+	conf.seed += (uint64_t)_i;
+	begin_configured();
+	for (int i = 0; i < 6; i++) {
+		struct flood flood = draw_flood(&rng, queues[i % 3]);
+
+		flood.count = 8;
+		flood.urgency = draw(&rng, 4);
+		flood.fields = draw(&rng, 3) ? NULL : ",\"preemptible\":true";
+		newest = add(flood) + (uint64_t)flood.count - 1;
+	}
+	run_ms(4 * MINUTE_MS);
+	for (int i = 0; i < 60; i++) {
+		disturb(&rng, queues[i % 3], newest);
+		run_ms((1 + draw(&rng, 20)) * SECOND_MS);
+		truth_check(story_cluster(story), &looks);
+	}
+	run_ms(SECOND_MS);
+	ck_assert_uint_gt(looks, 0);
+	end();
+}
+END_TEST
+
 /* Random floods, services and weights, with changes of leader. An observer must also agree with the leader. */
 START_TEST(no_task_starves_in_random_floods)
 {
@@ -448,6 +519,7 @@ story_share(void)
 	tcase_add_test(tcase, preemptible_service_makes_room);
 	tcase_add_test(tcase, queue_that_is_ahead_is_not_shut_out);
 	tcase_add_loop_test(tcase, no_task_starves_in_random_floods, 0, test_all() ? 200 : 4);
+	tcase_add_loop_test(tcase, changes_while_workers_are_reserved, 0, test_all() ? 100 : 3);
 	tcase_add_test(tcase, shares_are_reported);
 	tcase_add_test(tcase, shares_are_published_only_when_they_change);
 	tcase_add_test(tcase, reservations_are_reported);
