@@ -50,13 +50,15 @@ class Features(unittest.TestCase):
             self.assertEqual(ledger.lines(), [["default"], ["limited"]])
 
     def test_shares_are_shown_to_both_clients(self):
-        """Neither client fails on what the other version's leader or server reports while two queues compete."""
+        """No client or standby fails on what the other version's leader or server reports while two queues compete."""
         for server_version, client_version in (OLD, NEW), (NEW, OLD):
             with self.subTest(server=server_version), mixed.Cluster(server_version) as cluster:
-                cluster.dispatcher("d1")
+                leader = cluster.dispatcher("d1")
                 cluster.worker("w1", queues="default,other")
                 cluster.ready(1)
                 cluster.start_web()
+                cluster.version = client_version
+                cluster.dispatcher("d2")
                 cluster.zkq("queue", "create", "other")
                 jobs = [cluster.submit("-Q", queue, "--array=1-4", "sleep", "600")[0] for queue in ("default", "other")]
                 cluster.wait(lambda: len(cluster.claims()) == 2, mixed.DEADLINE_S, "the worker is full")
@@ -66,6 +68,8 @@ class Features(unittest.TestCase):
                     self.assertIn("Shares", client.zkq("explain", jobs[1] + "[4]").stdout)
                     client.zkq("status")
                 self.assertEqual(cluster.unexpected_refusals(), set())
+                leader.terminate()
+                client.zkq("cancel", "--yes", *jobs)
 
     def test_apply_refuses_the_submission_of_an_old_client(self):
         """The notes of 1.0.0 lack the exclusions, so applying could overwrite an excluded file."""
