@@ -77,7 +77,7 @@ class Notices(unittest.TestCase):
             cluster.wait(lambda: "RUNNING" in cluster.zkq("status").stdout, 30, "the service runs")
             (large,) = cluster.submit("--cpus=99", "true")
             (blocked,) = cluster.submit("--after", large, "true")
-            too_large, full = {"argv": ["true"], "cpus": 99}, "worker w2 must have enough free capacity"
+            too_large, full = {"argv": ["true"], "cpus": 99}, r"does not fit beside the services, such as \S+ on w2"
             mixed = web.submit({"tasks": [{"argv": ["sleep", "1000"]}, too_large]})["id"]
             self.expect(
                 cluster,

@@ -173,7 +173,7 @@ class Rolling(unittest.TestCase):
                 client.expected = True
                 cluster.daemons.append(client)
             for name, service in services.items():
-                remedy = "worker %s must have enough free capacity" % name
+                remedy = "does not fit beside the services, such as %s on %s; cancel or migrate" % (service, name)
                 cluster.wait(
                     lambda: remedy in run.log() and remedy in wait.log(), 60, "both commands report: " + remedy
                 )
