@@ -241,6 +241,8 @@ read_task(struct reader *reader, void *record)
 	} else {
 		result->task = read_base64(reader, "task_base64", &len);
 	}
+	if (!result->task) /* a record of the history; see lib/history/record.h */
+		result->task = read_json(reader, "task_excerpt", JSON_OBJECT);
 }
 
 static void

@@ -28,15 +28,23 @@
  *         methods/output/returned.h       returned_load()
  *         methods/output/piece_window.h   piece_window_add() piece_window_add_file() piece_window_close()
  *                                         piece_window_get() piece_window_open()
+ *     the history
+ *         history/record.h                history_day_of() history_hash() history_make_label() history_make_record()
+ *                                         history_parse_key()
+ *         history/file.h                  history_compress() history_decompress() history_decompressor_finish()
+ *                                         history_decompressor_new() history_parse_name() history_write_name()
+ *         reader/retry_key.h              retry_key_read()
  */
 #pragma once
 
 #include "lib/handle/call.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
+#include "lib/history/file.h"
 #include "lib/methods/output/piece_window.h"
 #include "lib/methods/store/input.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/retry_key.h"
 #include "lib/reader/sources.h"
 #include "lib/store_client/client.h"
 #include "lib/store_client/overlap.h"

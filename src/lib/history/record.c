@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.c: converts results to lines of the history.
+ *
+ * A result is parsed and written again, so that no newline or repeated member in it can forge another line or id.
+ */
+#include "config.h"
+
+#include "lib/history/record.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/members.h"
+#include "base/sha256.h"
+#include "codec/json.h"
+#include "core/util/alloc.h"
+#include "core/util/date.h"
+
+#define BEFORE_ID "{\"v\":1,\"id\":\""
+#define BEFORE_HASH "\",\"result_hash\":\""
+#define MS_PER_DAY INT64_C(86400000)
+/* zkq writes fewer digits than this, so its numbers keep their spelling. */
+#define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
+
+/*
+ * The fields of a definition that a record keeps. These are lists of what is harmless, so that a new field stays out
+ * of the history until it is added here.
+ */
+#define IDENTITY_FIELDS "name description by at schedule scheduled_time date time_of_day default_date retry_of"
+#define MEMBER_FIELDS "label index item item_base64 needs needs_any final on removed_workers"
+#define RETURN_FIELDS "return script_returns"
+#define REQUEST_FIELDS "cpus mem gpus resources"
+#define LINEAGE_FIELDS "try kept_members kept first_try ignore_follows"
+#define LINEAGE_ROW_FIELDS "stage labeled numbers offset" /* but not the digests */
+#define STAGE_FIELDS "numbers expand offset"
+#define STAGE_TASK_FIELDS "label name description needs needs_any final on retries priority"
+
+void
+history_hash(const char *data, size_t len, char hash[HISTORY_HASH_SIZE])
+{
+	char digest[SHA256_TEXT_SIZE];
+
+	sha256_hex(data, len, digest);
+	memcpy(hash, digest, HISTORY_HASH_SIZE - 1);
+	hash[HISTORY_HASH_SIZE - 1] = '\0';
+}
+
+int32_t
+history_day_of(int64_t time_ms)
+{
+	return (int32_t)MIN(MAX(time_ms, 0) / MS_PER_DAY, date_days(9999, 12, 31));
+}
+
+/* ---- writing ---- */
+
+static json_t *
+make_excerpt(const json_t *definition)
+{
+	const json_t *lineage = json_object_get(definition, "lineage");
+	json_t *excerpt = copy_members(json_object(), definition,
+	    IDENTITY_FIELDS " " MEMBER_FIELDS " " RETURN_FIELDS " " REQUEST_FIELDS);
+	json_auto_t *kept = copy_members(json_object(), lineage, LINEAGE_FIELDS);
+
+	EACH_ITEM (row, json_object_get(lineage, "digests"))
+		add_value(ensure_array(kept, "digests"), copy_members(json_object(), row, LINEAGE_ROW_FIELDS));
+	if (json_object_size(kept) > 0)
+		put_value(excerpt, "lineage", json_incref(kept));
+	return excerpt;
+}
+
+static json_t *
+make_outline(const json_t *stages)
+{
+	json_t *outline = json_array();
+
+	EACH_ITEM (stage, stages) {
+		json_t *copy = add_value(outline, copy_members(json_object(), stage, STAGE_FIELDS));
+
+		put_value(copy, "task", copy_members(json_object(), json_object_get(stage, "task"), STAGE_TASK_FIELDS));
+	}
+	return outline;
+}
+
+static void
+remove_definition(json_t *result)
+{
+	const json_t *definition = json_object_get(result, "task");
+	json_t *data = json_object_get(json_object_get(result, "job"), "data");
+
+	json_object_del(result, "task_excerpt");
+	if (json_is_object(definition))
+		put_value(result, "task_excerpt", make_excerpt(definition));
+	delete_members(result, "task task_base64");
+	if (!json_is_object(data))
+		return;
+
+	/* A job that has no outline is displayed by its stages. */
+	const json_t *stages = json_object_get(data, "outline");
+
+	if (!json_is_array(stages))
+		stages = json_object_get(data, "stages");
+	if (json_is_array(stages))
+		put_value(data, "outline", make_outline(stages));
+	delete_members(data, "shared stages sig");
+}
+
+/* Writes line->key, and then the members, of which there must be at least one. */
+static void
+write_line(struct history_line *line, const json_t *members)
+{
+	char *rest = xcheck(json_dumps(members, DUMP_FLAGS));
+	char id[ID_MAX + 1];
+
+	id_write(&line->key.id, id);
+	line->text = xasprintf(BEFORE_ID "%s" BEFORE_HASH "%s\",%s", id, line->key.hash, rest + strlen("{"));
+	line->len = strlen(line->text);
+	free(rest);
+}
+
+static bool
+is_same_task(const struct task_id *one, const struct task_id *other)
+{
+	return one->seg == other->seg && strcmp(one->token, other->token) == 0 && strcmp(one->queue, other->queue) == 0;
+}
+
+/* Returns false unless the data is a valid result of the task. */
+static bool
+find_day(const struct task_id *id, const char *data, size_t len, int32_t *day)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const struct rec_result *result = &record.result;
+	const char *why;
+	const bool valid = record_decode(&arena, REC_RESULT, data, len, &record, &why) && is_same_task(&result->id, id);
+
+	if (valid)
+		*day =
+		    history_day_of(result->outcome.ended_wall_ms ? result->outcome.ended_wall_ms : result->at_wall_ms);
+	arena_free(&arena);
+	return valid;
+}
+
+bool
+history_make_record(const struct task_id *id, const char *data, size_t len, struct history_line *line)
+{
+	*line = (struct history_line){ .key.id = *id };
+	if (!find_day(id, data, len, &line->day))
+		return false;
+	json_auto_t *result = parse_json_bytes(data, len, 0, NULL);
+
+	if (!json_is_object(result))
+		return false;
+	history_hash(data, len, line->key.hash);
+	remove_definition(result);
+	delete_members(result, "v id result_hash");
+	write_line(line, result);
+	if (line->len <= HISTORY_LINE_MAX)
+		return true;
+	free(line->text);
+	line->text = NULL;
+	return false;
+}
+
+void
+history_make_label(const struct task_id *id, const struct task_id *successor, struct history_line *line)
+{
+	json_auto_t *members = json_object();
+	char text[ID_MAX + 1];
+
+	*line = (struct history_line){ .key.id = *id, .day = HISTORY_LABELS };
+	id_write(successor, text);
+	history_hash(text, strlen(text), line->key.hash);
+	put_string(members, "retried_as", text);
+	write_line(line, members);
+}
+
+/* ---- reading ---- */
+
+/*
+ * Expects the text before at *at, and copies what follows it, up to the next quotation mark, to value. Leaves *at at
+ * that mark. Returns false if the line is different, or the value does not fit into size bytes.
+ */
+static bool
+read_value(const char **at, const char *end, const char *before, char *value, size_t size)
+{
+	const size_t skipped = strlen(before);
+
+	if ((size_t)(end - *at) < skipped || memcmp(*at, before, skipped) != 0)
+		return false;
+	const char *start = *at + skipped;
+	const char *quote = memchr(start, '"', MIN((size_t)(end - start), size));
+
+	if (!quote || memchr(start, '\0', (size_t)(quote - start)))
+		return false;
+	memcpy(value, start, (size_t)(quote - start));
+	value[quote - start] = '\0';
+	*at = quote;
+	return true;
+}
+
+bool
+history_parse_key(const char *text, size_t len, struct history_key *key)
+{
+	const char *end = text + len;
+	char id[ID_MAX + 1];
+
+	if (!read_value(&text, end, BEFORE_ID, id, sizeof id) || !id_parse(id, &key->id))
+		return false;
+	if (!read_value(&text, end, BEFORE_HASH, key->hash, sizeof key->hash))
+		return false;
+	return strspn(key->hash, "0123456789abcdef") == HISTORY_HASH_SIZE - 1;
+}
+
+bool
+history_parse_label(const char *text, size_t len, const struct history_key *key, struct task_id *successor)
+{
+	json_auto_t *label = parse_json_bytes(text, len, 0, NULL);
+
+	return id_parse(get_string_or(label, "retried_as", ""), successor) &&
+	    strcmp(successor->queue, key->id.queue) == 0;
+}
