@@ -265,8 +265,9 @@ const char *queue_text_deleting(struct arena *arena, const char *text, bool forc
  * Like queue_text_deleting(), but applies the weight, limits, policy, retention and hooks in settings.
  *
  * These values keep the old setting: weight 0, stored_max 0, limit -1, has_max_priority false, POLICY_UNSET,
- * retain_age_ms 0, a NULL hook command and notify_count -1. These remove it: limit 0, max_priority PRIORITY_MAX, an
- * empty hook command and notify_count 0. Setting retain_age_ms also lifts the limits on the number and size of results.
+ * retain_age_ms 0, KEEP_HISTORY_UNSET, a NULL hook command and notify_count -1. These remove it: limit 0, max_priority
+ * PRIORITY_MAX, an empty hook command and notify_count 0. Setting retain_age_ms also lifts the limits on the number and
+ * size of results.
  */
 const char *queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by,
     int64_t wall_ms);
