@@ -306,6 +306,19 @@ on_recheck(void *context)
 	attempts->recheck_ms = 2 * attempts->recheck_ms < RECHECK_MAX_MS ? 2 * attempts->recheck_ms : RECHECK_MAX_MS;
 }
 
+/* Returns the attempt in whose session a process is, or NULL. The process may be a zombie. */
+static struct attempt *
+find_by_session(const struct attempts *attempts, pid_t pid)
+{
+	const pid_t session = getsid(pid);
+	struct attempt *attempt;
+
+	HASH_FIND(hh_pid, attempts->running, &session, sizeof session, attempt);
+	if (!attempt)
+		DL_SEARCH_SCALAR(attempts->clearing, attempt, main.pid, session);
+	return attempt;
+}
+
 static void
 child_ended(struct attempts *attempts, pid_t pid, bool success)
 {
@@ -316,8 +329,16 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, attempt);
 	if (attempt)
 		attempt_main_ended(attempt, success);
+	/*
+	 * The times of the main process include only the children for which it has waited. A signal ends a shell before
+	 * its command, so the CPU time of a stopped attempt is usually that of an orphan.
+	 */
+	struct attempt *orphan_owner = attempt ? NULL : find_by_session(attempts, pid);
+
 	if (wait4(pid, &status, WNOHANG, &usage) != pid)
 		return;
+	if (orphan_owner)
+		attempt_add_cpu_time(orphan_owner, &usage);
 	if (attempt) {
 		HASH_DELETE(hh_pid, attempts->running, attempt);
 		attempt_reaped(attempt, status, &usage);

@@ -564,6 +564,13 @@ attempt_main_ended(struct attempt *attempt, bool success)
 }
 
 void
+attempt_add_cpu_time(struct attempt *attempt, const struct rusage *usage)
+{
+	attempt->outcome.cpu_seconds += (double)(usage->ru_utime.tv_sec + usage->ru_stime.tv_sec) +
+	    (double)(usage->ru_utime.tv_usec + usage->ru_stime.tv_usec) / 1e6;
+}
+
+void
 attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage)
 {
 	struct outcome *outcome = &attempt->outcome;
@@ -572,8 +579,7 @@ attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage)
 	attempt->main.status = status;
 	attempt->main.out_of_memory = status != 0 && confinement_out_of_memory(&attempt->confinement);
 	outcome->run_seconds = clock_boot_seconds() - attempt->main.started;
-	outcome->cpu_seconds = (double)(usage->ru_utime.tv_sec + usage->ru_stime.tv_sec) +
-	    (double)(usage->ru_utime.tv_usec + usage->ru_stime.tv_usec) / 1e6;
+	attempt_add_cpu_time(attempt, usage);
 	outcome->max_rss_bytes = (uint64_t)usage->ru_maxrss * 1024;
 	timer_free(attempt->timer);
 	attempt->timer = NULL;

@@ -217,6 +217,8 @@ void attempt_main_ended(struct attempt *attempt, bool success);
  * Call this after reaping the main process, with the results of wait4(2). Moves the attempt to CLEARING.
  */
 void attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage);
+/* Charges the attempt for the CPU time of a process that the runner has reaped. usage is from wait4(2). */
+void attempt_add_cpu_time(struct attempt *attempt, const struct rusage *usage);
 /*
  * Checks whether a CLEARING attempt still has processes. The host must first set attempt->contained_orphans, and
  * attempt->orphans to the number of those outside its cgroup. Returns true if no process is left: the attempt has then
