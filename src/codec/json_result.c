@@ -10,8 +10,10 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "core/model/task_usage.h"
 
 #define RECORDED_SIGNAL_MAX 1000
+#define RECORDED_CPUS_MAX 1000000 /* the most that a task can request */
 
 /* ---- earlier attempts ---- */
 
@@ -44,7 +46,74 @@ static const struct field attempt_fields[] = { FIELD(rec_attempt, "attempt", num
 	FIELD(rec_attempt, "paused_seconds", paused_seconds), FIELD(rec_attempt, "orphans_killed", orphans_killed),
 	FIELD(rec_attempt, "error_line", error_line), END };
 
+/* ---- usage ---- */
+
+/*
+ * Appends "usage", unless it is not recorded. Results are numerous, so all defaults are omitted. The totals default to
+ * the times in last, which are those of the last attempt in a result, and zero in a retry record.
+ */
+static void
+write_usage(struct text *text, const struct task_usage *usage, uint32_t attempts, const struct outcome *last)
+{
+	const uint32_t unknown = task_usage_unknown(usage, attempts);
+
+	if (!usage->recorded)
+		return;
+	text_key(text, "usage");
+	text_append(text, "{");
+	if (usage->slots != UNIT)
+		text_thousandths(text, "cpus", usage->slots);
+	if (usage->resources)
+		encode_amounts(text, "resources", usage->resources);
+	if (usage->run_seconds != last->run_seconds || usage->cpu_seconds != last->cpu_seconds) {
+		text_double(text, "run_seconds", usage->run_seconds);
+		text_double(text, "cpu_seconds", usage->cpu_seconds);
+	}
+	if (unknown)
+		text_uint(text, "unknown_attempts", unknown);
+	text_append(text, "}");
+}
+
+/* Invalid usage counts as not recorded, because the rest of the record is more important than its accounting. */
+static struct task_usage
+read_usage(struct reader *reader, uint32_t attempts, const struct outcome *last)
+{
+	struct task_usage usage = { .recorded = true };
+	struct amounts resources = { 0 };
+	struct reader inner;
+
+	if (!json_is_object(read_field(reader, "usage")) || !read_object(reader, "usage", &inner))
+		return (struct task_usage){ .recorded = false };
+	const double cpus = read_double(&inner, "cpus", 0, 1);
+
+	decode_amounts(&inner, "resources", &resources);
+	usage.run_seconds = read_double(&inner, "run_seconds", 0, last->run_seconds);
+	usage.cpu_seconds = read_double(&inner, "cpu_seconds", 0, last->cpu_seconds);
+	usage.measured = attempts - (uint32_t)read_int(&inner, "unknown_attempts", 0, attempts, 0);
+	if (inner.why || cpus > RECORDED_CPUS_MAX)
+		return (struct task_usage){ .recorded = false };
+	usage.slots = (int64_t)(cpus * UNIT + 0.5);
+	usage.resources = resources.count ? &resources : NULL;
+	return task_usage_copy(reader->arena, &usage);
+}
+
 /* ---- results ---- */
+
+static void
+write_result_usage(struct text *text, const void *record)
+{
+	const struct rec_result *result = record;
+
+	write_usage(text, &result->usage, result->attempt, &result->outcome);
+}
+
+static void
+read_result_usage(struct reader *reader, void *record)
+{
+	struct rec_result *result = record;
+
+	result->usage = read_usage(reader, result->attempt, &result->outcome);
+}
 
 static void
 write_exit(struct text *text, const void *record)
@@ -260,6 +329,7 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	OWN(write_exit, read_exit),
 	WORD(rec_result, "reason_code", outcome.reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
 	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
+	OWN(write_result_usage, read_result_usage),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "error_line", error_line), FIELD(rec_result, "submitter", submitter),
 	TIME(rec_result, "submitted", submitted_wall_ms), FIELD(rec_result, "command", command),
@@ -274,6 +344,22 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 
 /* ---- retry records ---- */
 
+static void
+write_retry_usage(struct text *text, const void *record)
+{
+	const struct rec_retry *retry = record;
+
+	write_usage(text, &retry->usage, retry->runs, &(struct outcome){ 0 });
+}
+
+static void
+read_retry_usage(struct reader *reader, void *record)
+{
+	struct rec_retry *retry = record;
+
+	retry->usage = read_usage(reader, retry->runs, &(struct outcome){ 0 });
+}
+
 const struct field retry_fields[] = { FIELD(rec_retry, "runs", runs, .most = UINT32_MAX - 1, .always = true),
 	FIELD(rec_retry, "failures", failures, .most = UINT32_MAX - 1, .always = true),
 	FIELD(rec_retry, "losses", losses, .most = UINT32_MAX - 1, .always = true),
@@ -281,4 +367,5 @@ const struct field retry_fields[] = { FIELD(rec_retry, "runs", runs, .most = UIN
 	FIELD(rec_retry, "suspect", suspect, .always = true), FIELD(rec_retry, "hold", hold),
 	FIELD(rec_retry, "backoff", backoff), FIELD(rec_retry, "reruns", reruns), SECONDS(rec_retry, "delay", delay_ms),
 	FIELD(rec_retry, "error", error), LIST(rec_retry, "attempts", attempts, attempt_count, attempt_fields),
-	FIELD(rec_retry, "by", by), TIME(rec_retry, "at", at_wall_ms), FIELD(rec_retry, "name", name), END };
+	OWN(write_retry_usage, read_retry_usage), FIELD(rec_retry, "by", by), TIME(rec_retry, "at", at_wall_ms),
+	FIELD(rec_retry, "name", name), END };

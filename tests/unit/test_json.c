@@ -15,6 +15,7 @@
 #include "codec/time.h"
 #include "core/model/notification.h"
 #include "core/model/retry.h"
+#include "core/model/task_usage.h"
 #include "core/util/date.h"
 #include "core/util/json_scan.h"
 #include "core/util/rng.h"
@@ -164,6 +165,82 @@ START_TEST(results)
 	record.result.task = "{\"at\":[1]}";
 	round_trip(&record, &again, NULL);
 	ck_assert_int_eq(again.result.submitted_wall_ms, NOW - 5000);
+}
+END_TEST
+
+START_TEST(usage_of_an_ordinary_success_is_short)
+{
+	struct record record = full_result(), again;
+	struct need need = { .slots = 16 * UNIT };
+
+	record.result.attempt = 1;
+	record.result.outcome.state = STATE_DONE;
+	record.result.outcome.run_seconds = record.result.outcome.cpu_seconds = 987654.321;
+	const size_t before = strlen(encode(&record));
+
+	record.result.usage = TASK_USAGE_DEFAULT;
+	task_usage_add(&record.result.usage, &record.result.outcome);
+	ck_assert_uint_eq(strlen(encode(&record)), before + strlen(",\"usage\":{}"));
+	round_trip(&record, &again, NULL);
+	ck_assert(again.result.usage.recorded && again.result.usage.slots == UNIT && again.result.usage.measured == 1);
+	ck_assert_double_eq(again.result.usage.run_seconds, 987654.321);
+
+	ck_assert(amount_add(&need.resources, GPU, 4 * UNIT) && amount_add(&need.resources, MEMORY, (int64_t)64 << 30));
+	record.result.usage = task_usage_continue(&arena, &record.result.usage, &need);
+	ck_assert_uint_le(strlen(encode(&record)), before + 60);
+	round_trip(&record, &again, NULL);
+	ck_assert_int_eq(again.result.usage.slots, 16 * UNIT);
+	ck_assert_int_eq(amount_of(again.result.usage.resources, GPU), 4 * UNIT);
+}
+END_TEST
+
+/* Each attempt is measured, lost, or recorded by version 1.0. It must end up in the totals, or count as unknown. */
+START_TEST(usage_never_loses_an_attempt_silently)
+{
+	struct record record = { .kind = REC_RETRY };
+	const struct outcome outcome = { .run_seconds = 2.5, .cpu_seconds = 0.25 };
+	struct rng rng;
+	uint32_t measured = 0;
+	const char *why;
+
+	rng_seed(&rng, (uint64_t)_i);
+	for (uint32_t number = 1; number <= 20; number++) {
+		const struct rec_attempt attempt = attempt_of(number, ATTEMPT_FAILED, "w1", &outcome);
+		const uint64_t kind = _i == 0 ? 2 : rng_below(&rng, 8);
+
+		if (kind == 0) {
+			record.retry.usage.recorded = false; /* version 1.0 drops the field */
+			measured = 0;
+		} else if (kind > 1) {
+			record.retry.usage = task_usage_continue(&arena, &record.retry.usage, NULL);
+			task_usage_add(&record.retry.usage, &outcome);
+			measured++;
+		}
+		retry_add(&arena, &record.retry, &attempt, "exit 1", "worker w1", NOW);
+		const char *text = encode(&record);
+
+		ck_assert(record_decode(&arena, REC_RETRY, text, strlen(text), &record, &why));
+		ck_assert_uint_eq(task_usage_unknown(&record.retry.usage, number), number - measured);
+		ck_assert_double_eq(record.retry.usage.run_seconds, measured * outcome.run_seconds);
+		ck_assert_double_eq(record.retry.usage.cpu_seconds, measured * outcome.cpu_seconds);
+	}
+}
+END_TEST
+
+START_TEST(invalid_usage_leaves_the_result_readable)
+{
+	static const char *const invalid[] = { "7", "{\"cpus\":-1}", "{\"cpus\":1e300}", "{\"unknown_attempts\":2}",
+		"{\"resources\":{\"gpu\":\"x\"}}" };
+
+	for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
+		const char *text = arena_printf(&arena,
+		    "{\"v\":1,\"id\":\"q.1.k3v9q7xa2m4t\",\"state\":\"done\",\"attempt\":1,\"usage\":%s}", invalid[i]);
+		struct record record;
+		const char *why;
+
+		ck_assert(record_decode(&arena, REC_RESULT, text, strlen(text), &record, &why));
+		ck_assert_msg(!record.result.usage.recorded, "%s", invalid[i]);
+	}
 }
 END_TEST
 
@@ -1703,6 +1780,9 @@ main(void)
 	tcase_add_loop_test_raise_signal(cases, parser_without_memory_aborts, SIGABRT, 0, 10);
 	tcase_add_test(cases, workload_is_the_command);
 	tcase_add_test(cases, results);
+	tcase_add_test(cases, usage_of_an_ordinary_success_is_short);
+	tcase_add_loop_test(cases, usage_never_loses_an_attempt_silently, 0, 20);
+	tcase_add_test(cases, invalid_usage_leaves_the_result_readable);
 	tcase_add_test(cases, results_of_every_state);
 	tcase_add_test(cases, output_tails);
 	tcase_add_test(cases, failures_carry_their_task);

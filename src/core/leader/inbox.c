@@ -19,6 +19,7 @@
 
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
+#include "core/model/task_usage.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
 #include "core/tree/quarantine.h"
@@ -516,6 +517,7 @@ add_rejection(struct dispatcher *d, struct txn *txn, const struct inbox_task *ta
 		.by = d->by,
 		.at_wall_ms = d->wall_ms,
 		.submitted_wall_ms = task->ctime_ms,
+		.usage = TASK_USAGE_DEFAULT,
 		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
 	};
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/model/job.h"
+#include "core/model/task_usage.h"
 #include "core/util/alloc.h"
 
 #define DOUBLINGS_MAX 40 /* prevents overflow; the maximum delay is reached much earlier */
@@ -165,6 +166,7 @@ retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry 
 	copy->name = arena_string(arena, retry->name);
 	copy->by = arena_string(arena, retry->by);
 	copy->attempts = copy_attempts(arena, retry->attempts, copy->attempt_count);
+	copy->usage = task_usage_copy(arena, &retry->usage);
 }
 
 void
@@ -194,6 +196,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->job = job_record_copy(arena, result->job);
 	copy->message = arena_string(arena, result->message);
 	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);
+	copy->usage = task_usage_copy(arena, &result->usage);
 	copy->outcome.reason = arena_string(arena, result->outcome.reason);
 	if (result->outcome.result)
 		copy->outcome.result = arena_copy(arena, result->outcome.result, result->outcome.result_len);

@@ -226,3 +226,5 @@ void outcome_decide_finish(struct worker *worker, struct claim *claim);
  * record does not need to change.
  */
 bool outcome_record(struct worker *worker, const struct claim *claim, struct rec_retry *retry);
+/* Returns the usage of the claim's task, including the attempt that has ended. It is allocated in the plan's arena. */
+struct task_usage outcome_usage(struct worker *worker, const struct claim *claim);

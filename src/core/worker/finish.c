@@ -22,7 +22,8 @@
 #define GATHER_MS 20 /* minimum interval between transactions while claims wait; batching reduces the load */
 /* The minimum interval for very short tasks, while more claims are waiting than have ended. */
 #define GATHER_BUSY_MS 200
-#define ATTEMPT_BYTES (360 + ERROR_LINE_MAX) /* an entry in a record's list of attempts */
+#define ATTEMPT_BYTES (360 + ERROR_LINE_MAX)    /* an entry in a record's list of attempts */
+#define RESOURCE_BYTES (RESOURCE_NAME_MAX + 24) /* a requested resource in a record's usage */
 #define CONTESTED_MAX 3 /* more consecutive version conflicts than this mean that a second coordinator exists */
 
 static size_t
@@ -56,6 +57,8 @@ estimate_size(const struct claim *claim, size_t *data)
 {
 	size_t size = CLAIM_BYTES + (3 + VERBS) * PATH_BYTES;
 
+	if (claim->class)
+		size += (size_t)claim->class->need.resources.count * RESOURCE_BYTES;
 	if (claim->retry_record)
 		size += (size_t)claim->retry_record->retry.attempt_count * ATTEMPT_BYTES;
 	if (claim->leave == LEAVE_RETURN && claim->return_reason != RETURN_UNUSED)
@@ -123,6 +126,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.at_wall_ms = worker->wall_ms,
 		.attempts = past->attempts,
 		.attempt_count = past->attempt_count,
+		.usage = outcome_usage(worker, claim),
 	};
 
 	if (claim->outcome.state == STATE_CANCELLED)

@@ -204,6 +204,7 @@ finish_reload(struct worker *worker, uint64_t highest)
 	const struct outcome lost = { .state = STATE_LOST,
 		.reason_code = END_LEASE_EXPIRED,
 		.reason = "its end was lost in a restore of ZooKeeper",
+		.times_unknown = true,
 		.started_wall_ms = worker->wall_ms,
 		.ended_wall_ms = worker->wall_ms };
 
