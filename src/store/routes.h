@@ -12,4 +12,4 @@ void routes_on_request(void *context, struct http_request *request);
 /* The first step of an exchange. It must check the grant. path is what follows the prefix of the route. */
 typedef void route_fn(struct exchange *exchange, const char *path);
 
-route_fn input_get, input_put, output_get, output_put;
+route_fn history_get, input_get, input_put, output_get, output_put;

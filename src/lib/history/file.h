@@ -17,6 +17,10 @@
 #define HISTORY_DIRECTORY "history/" /* in the space of a queue */
 #define HISTORY_NAME_SIZE 48         /* holds "SEGMENT/DAY.N.jsonl.gz" */
 
+/* The limits of GET /history/; see zkq-store(8). */
+#define HISTORY_LISTED_MAX 100000     /* files in a listing; they hold up to 50 million records */
+#define HISTORY_RANGE_MAX (512 << 10) /* bytes in a download; most files are smaller */
+
 struct history_file {
 	uint32_t seg;
 	int32_t day; /* as in struct history_line */

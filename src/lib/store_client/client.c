@@ -275,6 +275,7 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 		return fail_plainly(client, error);
 	}
 	http_note_source(http, STORE_SOURCE);
+	request->status = http->status;
 	if (http->state == HTTP_BODY || http->state == HTTP_END)
 		return ZKQ_OK;
 

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * scan.h: reads the records in the histories of queues from zkq-store.
+ *
+ * A scan lists the files, and downloads several at a time. Its memory is bounded whatever they contain. The functions
+ * block the call, whose plan must be empty.
+ */
+#pragma once
+
+#include "lib/handle/requests.h"
+#include "lib/history/file.h"
+
+/* Not an error of zkq.h: a visitor returns it to end a scan early, which then returns ZKQ_OK. */
+#define HISTORY_STOP 1
+
+/* A record is valid until the visitor returns. */
+struct history_record {
+	struct task_id id;
+	int32_t day;      /* of its file; see struct history_line */
+	const char *text; /* the line, terminated; it may still fail to decode as a result of that id */
+	size_t len;
+	const char *retried_as; /* with history_scan.wants_retries: the id of the task's retry, or NULL */
+};
+
+struct history_scan {
+	/* Set by the caller: */
+	struct zkq_call *call;
+	const json_t *queues; /* an array of names; pass only those for which history_is_kept() is true */
+	/* The period of the tasks' ends; 0 = no bound. It selects whole days, so the visitor must check the time. */
+	int64_t since_ms, until_ms;
+	const uint32_t *only_segment; /* if not NULL, only this segment is read, and the period must have no bounds */
+	bool wants_retries;
+	/*
+	 * Leave out the tasks that are in ZooKeeper, live or ended. To see every task once, read ZooKeeper before the
+	 * scan, and also skip the ids found there, because retention may remove their results meanwhile.
+	 */
+	bool skips_tree;
+	/* These may block. on_progress is called after each file, and may be NULL. */
+	int (*visit)(void *context, const struct history_record *record);
+	void (*on_progress)(void *context, const struct history_scan *scan);
+	void *context;
+
+	/* Results, which grow during the scan: */
+	int files_read, files_total;
+	int64_t records; /* that were visited */
+};
+
+/* Sets *is_kept to whether the queue has a history. Returns an error of call_read(). */
+int history_is_kept(struct zkq_call *call, const char *queue, bool *is_kept);
+
+/*
+ * Visits each task of the period once, day by day, the latest day first. Of two records of one task, only the later one
+ * counts, even if it is after the period. A cluster without a store has no records.
+ *
+ * Returns ZKQ_OK, the first error of the visitor or of call_read(), or one of these, for which call->error has a
+ * message. The records that were visited before an error are incomplete, and those of a damaged file may be wrong.
+ *
+ *     ZKQ_ESTOREDOWN   the store cannot be reached, or is too old to read the history
+ *     ZKQ_EDAMAGED     a file is damaged
+ *     ZKQ_ENOAUTH      the handle has no access key that may read the queue's files
+ *     ZKQ_ESIZE        the period has too many files or tasks
+ */
+int history_scan(struct history_scan *scan);
