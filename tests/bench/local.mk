@@ -24,4 +24,5 @@ EXTRA_DIST += \
 	%D%/timings.py \
 	%D%/verdict.py \
 	%D%/verdicttest.py \
-	%D%/wide.py
+	%D%/wide.py \
+	%D%/year.py
