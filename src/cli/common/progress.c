@@ -23,7 +23,10 @@ progress_show(const json_t *item)
 	if (drawn)
 		print_format(stderr, "\r\033[K");
 	drawn = progress != NULL;
-	if (json_object_get(progress, "total"))
+	if (json_object_get(progress, "history_files"))
+		print_format(stderr, "%lld of %lld files of the history searched", get_count(progress, "history_files"),
+		    get_count(progress, "history_files_total"));
+	else if (json_object_get(progress, "total"))
 		print_format(stderr, "%lld of %lld results searched", get_count(progress, "znodes"),
 		    get_count(progress, "total"));
 	else if (progress)

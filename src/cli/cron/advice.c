@@ -104,6 +104,10 @@ static void
 on_try(void *tries, json_t *task)
 {
 	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+
+	/* A record lacks the options and arguments of the run. */
+	if (get_bool(task, "from_history"))
+		return;
 	json_t *try = copy_members(json_object(), task, "id date scheduled_time");
 	json_t *words = ensure_array(try, "extra");
 

@@ -15,6 +15,7 @@
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
+	HISTORY_ROW,
 	{ 0 },
 };
 
@@ -359,13 +360,15 @@ print_explanation(const json_t *task, bool first)
 
 	free(only_failure);
 	only_failure = NULL;
-	if (first && task_has_failed(task) && !get_string(task, "retried_as"))
+	if (first && task_has_failed(task) && !get_string(task, "retried_as") && !get_bool(task, "from_history"))
 		only_failure = xstrdup(TASK_ID(task));
 
 	if (!first)
 		putchar('\n');
 	if (task_has_ended(task)) {
 		task_print_line(task);
+		if (get_bool(task, "from_history"))
+			print_out("Source    the queue's history\n");
 		print_labelled("More", "zkq show %s", id);
 		if (get_time(task, "started"))
 			print_out("; zkq logs %s", id);

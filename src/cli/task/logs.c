@@ -23,6 +23,7 @@ static int lines, attempt;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
+	HISTORY_ROW,
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,

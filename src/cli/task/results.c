@@ -6,6 +6,7 @@
 
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "cli/common/progress.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/task/results_csv.h"
@@ -17,6 +18,7 @@ static int max_count;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
+	HISTORY_ROW,
 	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all tasks, ended or not" },
 	{ .name = "ended", .kind = OPTION_FLAG, .into = &ended, .help = "tasks that have ended; there may be none" },
 	{ .name = "failed",
@@ -56,7 +58,7 @@ on_task(void *context, json_t *task)
 	struct printer *printer = context;
 	int code = task_has_ended(task) ? EXIT_OK : EXIT_NO;
 
-	if (max_count && printer->count == max_count)
+	if (progress_show(task) || (max_count && printer->count == max_count))
 		return;
 	if (printer->count++ == 0)
 		print_header(printer);
@@ -102,6 +104,7 @@ print_results(struct printer *printer, json_t *request)
 	printer->call = cli_start("task.list", json_incref(request), on_task, on_reply, printer);
 	while (!printer->reply)
 		cli_poll(-1, -1);
+	progress_show(NULL);
 	if (printer->error != ZKQ_OK && !output_broken())
 		return cli_report(printer->reply);
 	if (selector_report_unreadable(printer->reply) && printer->code == EXIT_OK)
@@ -144,7 +147,7 @@ static int
 cmd_results(int argc, char **argv)
 {
 	struct printer printer = { 0 };
-	json_auto_t *request = json_object();
+	json_auto_t *request = choice.history ? progress_request() : json_object();
 	int code = choose_format(&printer);
 
 	if (code == EXIT_OK)

@@ -15,6 +15,7 @@ static bool brief;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
+	HISTORY_ROW,
 	{ .name = "short", .kind = OPTION_FLAG, .into = &brief, .help = "print one line for each task" },
 	{ 0 },
 };
@@ -318,10 +319,12 @@ print_definition(const json_t *task)
 {
 	const json_t *definition = json_object_get(task, "task");
 
-	if (has_string(task, "reason_code", "Invalid"))
+	if (get_bool(task, "from_history"))
+		print_out("Source    the queue's history, which omits the definition\n");
+	else if (has_string(task, "reason_code", "Invalid"))
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
-	if (definition) {
+	if (definition && !get_bool(task, "from_history")) {
 		task_print_definition(definition);
 	} else {
 		print_text("About", "", task, "description");

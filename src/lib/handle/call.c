@@ -575,6 +575,8 @@ finish(struct zkq_call *call)
 	json_decref(call->error);
 	json_decref(call->items);
 	json_decref(call->jobs);
+	if (call->history)
+		call->free_history(call->history);
 	set_pooled(call, 0);
 	free(call->by);
 	free(call);

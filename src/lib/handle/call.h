@@ -43,6 +43,7 @@ struct zkq_call {
 	int64_t deadline_ms; /* when the call times out, by link_now_ms() */
 	int64_t grace_ms;    /* while there is a connection, the call times out this much later */
 	bool reads;          /* the call changes nothing; see struct method */
+	bool reads_history;  /* lookups may find records of the history; see struct method */
 	bool queue_deleting; /* submit_tasks() has got ZKQ_ENOQUEUE for a queue that is still being deleted */
 	/* the transactions that call_read() and call_send() have sent */
 	enum {
@@ -64,8 +65,10 @@ struct zkq_call {
 		READ_CACHED, /* through the cache of the handle; see cache.h */
 		READ_PACED,  /* likewise, and subject to the handle's rate limit; see budget_available() */
 	} source;
-	int unsent;      /* requests that call_read() has yet to send in its current pass */
-	int64_t busy_ms; /* with watched: how long the method has computed */
+	int unsent;                    /* requests that call_read() has yet to send in its current pass */
+	int64_t busy_ms;               /* with watched: how long the method has computed */
+	struct history_cache *history; /* of reader/history.c, or NULL */
+	void (*free_history)(struct history_cache *history);
 
 	/* Private: */
 	int snapshots; /* unless READ_DIRECT: the number of snapshots that the call holds */

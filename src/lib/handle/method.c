@@ -169,6 +169,7 @@ method_start(struct zkq *handle, const struct method *method, json_t *request, z
 	struct zkq_call *call = xmalloc(sizeof *call);
 
 	assert(!handle->closing);
+	assert(!method || method->reads || !method->history);
 	*call = (struct zkq_call){ .handle = handle,
 		.by = xstrdup(handle->by),
 		.method = method,
@@ -180,7 +181,8 @@ method_start(struct zkq *handle, const struct method *method, json_t *request, z
 		.reply = json_object(),
 		.error = json_object(),
 		.items = json_array(),
-		.reads = method && method->reads };
+		.reads = method && method->reads,
+		.reads_history = method && method->history };
 	call->timeout_ms = find_queue_timeout(call);
 	call_start(call);
 	return call;

@@ -45,6 +45,7 @@ struct method {
 	/* Returns ZKQ_OK after filling in call->reply, or an error; see call_fail(). */
 	int (*run)(struct zkq_call *call, const json_t *request);
 	bool reads;     /* changes nothing, so it is always safe to retry */
+	bool history;   /* with reads: it also finds tasks in the history of their queue; see reader/history.h */
 	bool items;     /* the method streams items with call_emit() */
 	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
 	bool local;     /* runs in the caller's process even with a URL, as all that use paths or descriptors must */

@@ -61,5 +61,5 @@ int inspect_tasks_or_missing(struct zkq_call *call, const char *const *ids, int 
 const char *find_removal_limit(struct zkq_call *call, const char *id, json_t *cache);
 /* Returns the message usual for an id that has no result, with that limit. The text may be in the arena of the call. */
 const char *describe_absence(struct zkq_call *call, const char *id, const char *usual, json_t *cache);
-/* Sets the error of the call to such a message, and returns ZKQ_ENOENT. */
+/* Sets the error of the call to such a message, and returns ZKQ_ENOENT, unless history_check() fails. */
 int fail_no_task(struct zkq_call *call, const char *id);

@@ -76,8 +76,9 @@ on_entry(void *entry, const struct zk_reply *reply)
 	if (!has_record(reply))
 		return;
 	json_auto_t *record = parse_json_bytes(reply->record.bytes.data, reply->record.bytes.len, JSON_ALLOW_NUL, NULL);
+	const char *key = reply->tag == TAG_HISTORY ? "task_excerpt" : "task";
 
-	*(json_t **)entry = json_incref(reply->node.kind == NODE_RESULT ? json_object_get(record, "task") : record);
+	*(json_t **)entry = json_incref(reply->node.kind == NODE_RESULT ? json_object_get(record, key) : record);
 }
 
 /* Leaves *found NULL if the entry is missing, or has just moved to its result. */

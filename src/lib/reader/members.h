@@ -35,6 +35,7 @@ struct job_info {
 	int size;
 	struct rec_job_data data;
 	const struct rec_job *summary; /* from its result; NULL while it is live */
+	bool from_history;             /* that result is a record of the history */
 	struct arena arena;
 };
 

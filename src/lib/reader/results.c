@@ -163,17 +163,12 @@ summarize_attempts(struct arena *arena, struct result_summary *summary, const st
 	}
 }
 
-static void
-add_summary(struct summary_set *set, const struct zk_reply *reply)
+void
+summarize_result(struct arena *arena, const struct zk_reply *reply, struct result_summary *summary)
 {
 	const struct rec_result *result = &reply->record.result;
-	struct arena *arena = &set->arena;
-	struct summary_entry *entry = arena_alloc(arena, sizeof *entry);
-	struct result_summary *summary = &entry->summary;
 	struct task_facts *facts = &summary->facts;
 
-	strcpy(entry->token, reply->node.task.token);
-	HASH_ADD_STR(set->entries, token, entry);
 	summary->created_zxid = reply->stat.czxid;
 	summary->created_ms = facts->time_ms = reply->stat.ctime_ms;
 	if (reply->bad) {
@@ -198,6 +193,16 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 	else if (result->at_wall_ms)
 		facts->time_ms = result->at_wall_ms;
 	summarize_attempts(arena, summary, result);
+}
+
+static void
+add_summary(struct summary_set *set, const struct zk_reply *reply)
+{
+	struct summary_entry *entry = arena_alloc(&set->arena, sizeof *entry);
+
+	strcpy(entry->token, reply->node.task.token);
+	HASH_ADD_STR(set->entries, token, entry);
+	summarize_result(&set->arena, reply, &entry->summary);
 }
 
 /* ---- listings ---- */

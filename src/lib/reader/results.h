@@ -22,6 +22,9 @@ struct result_summary {
 	int earlier_count;
 };
 
+/* Fills in a zeroed summary for the result in a successful reply. Its strings are allocated in arena. */
+void summarize_result(struct arena *arena, const struct zk_reply *reply, struct result_summary *summary);
+
 struct found_result {
 	struct task_id id;
 	bool dismissed, retried;

@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/history.h"
 #include "lib/reader/list.h"
 
 /* ---- pages ---- */
@@ -26,7 +27,8 @@ struct pager {
 	struct selection page;
 	struct arena arena; /* holds the strings of the page */
 	int room;           /* of page.tasks */
-	int members;        /* how many tasks of the page are members of jobs */
+	int members;        /* how many tasks of the page count towards PAGE_MEMBERS */
+	bool counts_all;    /* not only members do, because the history has any number of tasks */
 	int error;          /* the first one; no page is passed on after it */
 };
 
@@ -53,7 +55,7 @@ add_to_page(void *context, const struct selected *task)
 	copy->text = arena_string(&pager->arena, task->text);
 	copy->job_id = arena_string(&pager->arena, task->job_id);
 	copy->problem = arena_string(&pager->arena, task->problem);
-	pager->members += task->valid && token_is_member(task->id.token, NULL, NULL);
+	pager->members += pager->counts_all || (task->valid && token_is_member(task->id.token, NULL, NULL));
 	return pager->error;
 }
 
@@ -108,6 +110,7 @@ on_page_task(void *context, int index, json_t *task)
 		put_string(error, "message", selected->problem);
 	}
 
+	history_explain_absence(reader->call, task);
 	reader->each(reader->context, task);
 }
 
@@ -129,7 +132,8 @@ on_page_missing(void *context, int index)
 	json_auto_t *item =
 	    error_item(call->handle, text, ZKQ_ENOENT, describe_absence(call, text, usual, reader->removals));
 
-	if (selected->problem || selected->job_id || find_removal_limit(call, text, reader->removals)) {
+	if (selected->problem || selected->job_id || history_has_failed(call, text) ||
+	    find_removal_limit(call, text, reader->removals)) {
 		on_page_task(context, index, item);
 	} else {
 		describe_selected(call, item, selected);
@@ -242,7 +246,7 @@ select_check(struct zkq_call *call, const struct filter *filter)
 int
 select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context)
 {
-	struct pager pager = { .each = each, .context = context };
+	struct pager pager = { .each = each, .context = context, .counts_all = filter->history };
 	int error = select_check(call, filter);
 
 	if (error != ZKQ_OK)

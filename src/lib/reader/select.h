@@ -7,7 +7,10 @@
 #include "lib/reader/get.h"
 #include "lib/reader/resolve.h"
 
-/* A job may have millions of members, so they are handled in pages of this size. Other tasks do not count. */
+/*
+ * A job may have millions of members, so they are handled in pages of this size. Other tasks do not count,
+ * except in a search of the history.
+ */
 #define PAGE_MEMBERS 10000
 
 /* One page of the selected tasks. */

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "core/util/alloc.h"
+#include "lib/reader/history.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/members.h"
 
@@ -95,8 +96,9 @@ add_job_totals(struct zkq_call *call, json_t *task)
 	if (!id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
 		return;
 	struct totals totals = { .call = call, .page = xcalloc(REQUESTS_MAX, sizeof *totals.page) };
+	const bool reads_history = history_pause_for_live(call, task);
 
-	if (add_members(&totals, &job) == ZKQ_OK) {
+	if (add_members(&totals, &job) == ZKQ_OK && !(call->reads_history && history_has_failed(call, job.name))) {
 		json_t *sums = put_value(object, "totals",
 		    json_pack("{si sf sf sI}", "members", totals.members, "run_seconds", totals.sum.run_seconds,
 			"cpu_seconds", totals.sum.cpu_seconds, "max_rss_bytes", (json_int_t)totals.sum.max_rss_bytes));
@@ -106,6 +108,7 @@ add_job_totals(struct zkq_call *call, json_t *task)
 		    add_earlier_tries(&totals, &job) == ZKQ_OK)
 			put_int(sums, "files_bytes", (int64_t)totals.sum.files_bytes);
 	}
+	call->reads_history = reads_history;
 	free(totals.page);
 	job_info_free(&job);
 }

@@ -128,6 +128,11 @@ incomplete_add_causes(const struct output *output, json_t *problem)
 		return;
 	put_format(problem, "message", "%s%s", get_string(problem, "message"),
 	    fetch_describe_causes(output->call, &output->fetch));
+	if (get_bool(output->task, "from_history") && output->fetch.store_error == ZKQ_ENOENT) {
+		put_format(problem, "message", "%s; the history keeps the full output only for the queue's --keep time",
+		    get_string(problem, "message"));
+		return;
+	}
 	if (!fetch_is_complete(&output->fetch) &&
 	    (output->fetch.store_error == ZKQ_ESTOREDOWN || is_worker_busy(output) ||
 		fetch_worker_is_awaited(output->call, &output->fetch)))

@@ -217,7 +217,7 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 	if (output.error == ZKQ_OK && source == SOURCE_WORKER && !output_items_have_resumed(&output.items))
 		output.error = output_items_fail_changed(&output.items);
 	if (output.error == ZKQ_ENOENT)
-		fail_no_task(call, output.options.id);
+		output.error = fail_no_task(call, output.options.id);
 	if (output.error == ZKQ_OK)
 		complete_reply(&output, source);
 	put_string(call->error, "id", output.options.id);
@@ -243,6 +243,7 @@ const struct method method_task_files = {
 	    { "resume", PARAM_OBJECT, .console = true }, { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_files,
 	.reads = true,
+	.history = true,
 	.items = true,
 	.timeout_ms = -1,
 };
@@ -275,6 +276,7 @@ const struct method method_task_output = {
 	    },
 	.run = get_output,
 	.reads = true,
+	.history = true,
 	.items = true,
 	.timeout_ms = -1,
 };

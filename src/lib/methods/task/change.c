@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/history.h"
 
 /* ---- items ---- */
 
@@ -133,8 +134,20 @@ change_finish(struct change *change, struct target *target, struct task_verdict 
 	target->stage = STAGE_FINISHED;
 	change->unfinished--;
 	call_progress(change->call);
-	if (item)
+	if (item && verdict.error == ZKQ_ENOENT)
+		add_value(change->missing, item);
+	else if (item)
 		call_emit(change->call, item);
+}
+
+void
+change_emit_missing(struct change *change)
+{
+	EACH_ITEM (item, change->missing) {
+		history_explain_refusal(change->call, item);
+		call_emit(change->call, json_incref(item));
+	}
+	json_array_clear(change->missing);
 }
 
 struct task_verdict

@@ -80,7 +80,8 @@ struct change {
 	/* The current page: */
 	struct target *targets;
 	int count, unfinished;
-	int answered; /* targets in STAGE_ANSWERED */
+	json_t *missing; /* the items of targets without a task; see change_emit_missing() */
+	int answered;    /* targets in STAGE_ANSWERED */
 };
 
 struct request_kind {
@@ -109,6 +110,11 @@ struct task_verdict {
 
 /* Emits the item of the target, unless it has one already. Does not block. */
 void change_finish(struct change *change, struct target *target, struct task_verdict verdict);
+/*
+ * Emits the items of the targets without a task. They come last, because their messages may need the store, for which
+ * the other tasks must not wait. Blocks.
+ */
+void change_emit_missing(struct change *change);
 /* Like change_finish(), but only moves the target to STAGE_ANSWERED if its job or members may keep it waiting. */
 void change_accept(struct change *change, struct target *target, struct task_verdict verdict);
 /* Finishes a target in STAGE_ANSWERED. task is NULL if it could not be read. */

@@ -8,6 +8,7 @@
 
 #include "lib/handle/method.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/history.h"
 #include "lib/reader/select.h"
 
 struct dismissal {
@@ -76,6 +77,7 @@ refuse_task(struct zkq_call *call, json_t *task)
 
 	if (json_object_get(task, "error")) {
 		item = json_incref(task);
+		history_explain_refusal(call, item);
 	} else if (describes_result(task)) {
 		item = error_item(call->handle, id, ZKQ_EENDED, NULL);
 		put_value(item, "task", json_incref(task));

@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include "lib/reader/get.h"
+#include "lib/reader/history.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
 #include "lib/reader/totals.h"
@@ -30,9 +31,11 @@ add_first_command(struct zkq_call *call, json_t *task)
 	if (has_members && job_member_id(&job, job.data.parts[0].first, &member_id)) {
 		char text[ID_MAX + 1];
 		const char *ids[] = { text };
+		const bool reads_history = history_pause_for_live(call, task);
 
 		id_write(&member_id, text);
 		get_tasks(call, ids, 1, keep_command, object);
+		call->reads_history = reads_history;
 	}
 	job_info_free(&job);
 }
@@ -65,10 +68,11 @@ get_selected(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_get = {
 	.name = "task.get",
-	.params = (const struct param[]){ SELECTOR_PARAMS, TOTALS_PARAM, { "earlier_members", .type = PARAM_BOOLEAN },
-	    { 0 } },
+	.params = (const struct param[]){ SELECTOR_PARAMS, HISTORY_PARAM, TOTALS_PARAM,
+	    { "earlier_members", .type = PARAM_BOOLEAN }, { 0 } },
 	.run = get_selected,
 	.reads = true,
+	.history = true,
 	.items = true,
 };
 
@@ -85,11 +89,13 @@ const struct method method_task_select = {
 	.params =
 	    (const struct param[]){
 		SELECTOR_PARAMS,
+		HISTORY_PARAM,
 		{ "earlier_members", .type = PARAM_BOOLEAN },
 		{ "scope", PARAM_STRING, .words = SCOPE_WORDS },
 		{ 0 },
 	    },
 	.run = run_select,
 	.reads = true,
+	.history = true,
 	.items = true,
 };

@@ -20,6 +20,7 @@
 #include "lib/handle/connect.h"
 #include "lib/reader/budget.h"
 #include "lib/reader/get.h"
+#include "lib/reader/history.h"
 #include "lib/reader/member_names.h"
 #include "lib/reader/sources.h"
 
@@ -250,7 +251,7 @@ select_sources(struct check *check, const char *id, const char *numbers)
 	check->may_return = false;
 	if (error != ZKQ_OK)
 		return error;
-	return sources_add(&check->sources, id, numbers);
+	return history_explain_failure(check->sources.call, sources_add(&check->sources, id, numbers), "receive", id);
 }
 
 /* The worker takes the index of a receiver for the number of its source, which holds only in a plain array. */
@@ -269,7 +270,18 @@ check_array(struct zkq_call *call, const char *id)
 		    "receive_each: %s: expected a whole array, not a pipeline or members of a job; use receive, "
 		    "or make this task a stage of that pipeline",
 		    id);
-	return error;
+	return history_explain_failure(call, error, "receive_each", id);
+}
+
+static int
+read_ended_sources(struct check *check, const char *id)
+{
+	struct zkq_call *call = check->sources.call;
+	const int error = sources_read(&check->sources, 0, id, false);
+
+	if (error != ZKQ_ENOENT)
+		return error;
+	return history_explain_failure(call, error, "receive", task_id_format(&call->arena, &check->sources.missing));
 }
 
 /* A source that has failed is no error: the receiver is skipped, as for "after", and can be retried with it. */
@@ -290,7 +302,7 @@ check_source(struct check *check, const char *id, const char *numbers)
 		put_int(check->keeps, task_id_format(&call->arena, &check->sources.list[0].id), 0);
 	error = get_task(call, id, &task);
 	if (error == ZKQ_ENOENT || has_string(task, "state", "done"))
-		return sources_read(&check->sources, 0, id, false);
+		return read_ended_sources(check, id);
 
 	const json_t *definition = json_object_get(task, "task");
 	if (!check->has_job)

@@ -443,6 +443,7 @@ change_page(void *context, const struct selection *page)
 	/* Finding the next page is an ordinary query again. */
 	call->polling = false;
 	call_set_timeout(call, timeout_ms == NEVER ? -1 : timeout_ms);
+	change_emit_missing(change);
 	return error;
 }
 
@@ -459,6 +460,7 @@ run_change(struct change *change, inspect_fn *inspect, review_fn *check)
 	change->inspect = inspect;
 	change->check = check;
 	change->totals = json_object();
+	change->missing = json_array();
 
 	const int error = select_tasks(call, &filter, change_page, change);
 
@@ -466,6 +468,7 @@ run_change(struct change *change, inspect_fn *inspect, review_fn *check)
 		change_emit_total(change, id, total);
 
 	json_decref(change->totals);
+	json_decref(change->missing);
 	if (change->processed && (error == ZKQ_EUNREACHABLE || error == ZKQ_ETIMEOUT))
 		return call_fail(call, ZKQ_ETIMEOUT,
 		    "no answer from ZooKeeper after the first %lld tasks; nothing was requested for the others",

@@ -21,6 +21,7 @@
 #include "lib/methods/view/row.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
+#include "lib/reader/history.h"
 #include "lib/reader/member_names.h"
 #include "lib/reader/resolve.h"
 #include "lib/reader/tries.h"
@@ -33,7 +34,7 @@
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
 	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
-	"date time_of_day job"
+	"date time_of_day job from_history"
 
 /* A job can have a million members, so each state is encoded as one character; see api/console.json. */
 enum symbol {
@@ -517,7 +518,7 @@ describe_members(struct job_view *view, const json_t *task)
 		put_states(view, stage);
 	}
 
-	error = call_read(view->call, on_sample, view);
+	error = history_read(view->call, REC_RESULT, on_sample, view);
 	if (view->sample_count)
 		qsort(view->samples, (size_t)view->sample_count, sizeof *view->samples, compare_samples);
 	EACH_ITEM (stage, view->stages) {
@@ -629,7 +630,7 @@ run_get(struct zkq_call *call, const json_t *request)
 	struct job_view view = { .call = call, .stages = put_value(call->reply, "stages", json_array()) };
 	char text[ID_MAX + 1];
 	const char *ids[] = { text };
-	struct task_id id;
+	struct task_id id = { 0 };
 
 	if (get_int(request, "first", 0) > get_int(request, "last", MEMBER_NUMBER_MAX))
 		return call_fail(call, ZKQ_EREQUEST, "first: must not be greater than last");
@@ -648,6 +649,9 @@ run_get(struct zkq_call *call, const json_t *request)
 	job_info_free(&view.job);
 	free(view.samples);
 	free(view.ends);
+	/* Without the history, tries and members would be missing. */
+	if ((error == ZKQ_OK || error == ZKQ_ENOENT) && history_has_failed(call, id.queue))
+		return history_check(call, task_id_format(&call->arena, &id));
 	if (error == ZKQ_ENOENT)
 		return call_fail(call, error, "%.100s: " NO_JOB_MESSAGE, get_string(request, "id"));
 	return error;
@@ -665,5 +669,6 @@ const struct method method_job_get = {
 	    },
 	.run = run_get,
 	.reads = true,
+	.history = true,
 	.console = true,
 };

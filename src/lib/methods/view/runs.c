@@ -112,5 +112,6 @@ const struct method method_run_get = {
 	.params = (const struct param[]){ { "ids", PARAM_STRINGS, .required = true, .max = RUNS_MAX }, { 0 } },
 	.run = get_runs,
 	.reads = true,
+	.history = true,
 	.console = true,
 };

@@ -213,6 +213,8 @@ run_list(struct zkq_call *call, const json_t *request)
 	};
 	json_t *items;
 
+	/* The runs of all schedules would need thousands of downloads, and their rows have the outcomes anyway. */
+	call->reads_history = query.name != NULL;
 	if (!brief && (get_count(request, "count") || get_int(request, "offset", 0)))
 		return call_fail(call, ZKQ_EREQUEST, "count and offset: require brief");
 	int error = describe_schedules(call, query, &items);
@@ -249,5 +251,6 @@ const struct method method_schedule_list = {
 	    },
 	.run = run_list,
 	.reads = true,
+	.history = true,
 	.items = true,
 };
