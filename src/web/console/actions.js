@@ -93,7 +93,7 @@ const TASK_VERBS = {
 /** The steps for some tasks or jobs. Each covers those whose state allows it. */
 export const taskSteps = tasks =>
 	Object.entries(TASK_VERBS).map(([verb, applies]) => {
-		const ids = tasks.filter(applies).map(task => task.id);
+		const ids = tasks.filter(task => !task.from_history && applies(task)).map(task => task.id);
 		return (
 			ids.length > 0 && {
 				command: ['zkq', verb, ...ids],

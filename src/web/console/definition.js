@@ -132,6 +132,7 @@ const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 
 /** What a task or job has returned, and what users have done to it. */
 export const resultRows = task => [
+	[S.source, task.from_history && S.fromHistory],
 	[S.description, typeof task.description === 'string' && task.description],
 	[T.files.title, taskFiles(task)],
 	[S.result, block(task.result)],
