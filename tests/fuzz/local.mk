@@ -5,6 +5,7 @@ FUZZ_TARGETS = \
 	%D%/fuzz_crontab \
 	%D%/fuzz_dump \
 	%D%/fuzz_duration \
+	%D%/fuzz_history \
 	%D%/fuzz_http \
 	%D%/fuzz_json \
 	%D%/fuzz_message \

@@ -19,6 +19,7 @@ UNIT_TESTS = \
 	%D%/test_duration \
 	%D%/test_error_line \
 	%D%/test_health \
+	%D%/test_history_record \
 	%D%/test_http_process \
 	%D%/test_invariants \
 	%D%/test_json \

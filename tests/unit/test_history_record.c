@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The records of the history, and the names of its files. */
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/history/file.h"
+
+#define ID "q.1.aaaaaaaaaaaa"
+#define HEAD "{'v':1,'id':'" ID "',"
+
+static char *
+replace_quotes(const char *text)
+{
+	char *copy = strdup(text);
+
+	for (char *at = strchr(copy, '\''); at; at = strchr(at, '\''))
+		*at = '"';
+	return copy;
+}
+
+static bool
+make_record(const char *result, struct history_line *line)
+{
+	char *data = replace_quotes(result);
+	struct task_id id;
+
+	ck_assert(id_parse(ID, &id));
+	const bool is_valid = history_make_record(&id, data, strlen(data), line);
+
+	free(data);
+	return is_valid;
+}
+
+START_TEST(records)
+{
+	static const struct {
+		const char *result;
+		const char *rest; /* what follows the key in its record; NULL = it is refused */
+	} cases[] = {
+		{ HEAD "'state':'done','run_seconds':0.1,'later':{'a':[1]}}",
+		    "'state':'done','run_seconds':0.1,'later':{'a':[1]}}" },
+		{ HEAD "'state':'failed','task':{'argv':['x'],'env':{'A':'b'},'stdin':'c','later':1,'item':'i',"
+		       "'return':['o'],'lineage':{'try':2,'args':['d'],'corrections':{'env':{'A':'e'}}}}}",
+		    "'state':'failed','task_excerpt':{'item':'i','return':['o'],'lineage':{'try':2}}}" },
+		{ HEAD "'state':'failed','task_base64':'eA=='}", "'state':'failed'}" },
+		{ HEAD "'state':'failed','job':{'size':1,'data':{'parts':[[1,1]],'shared':{'env':{'A':'b'}},'sig':'s',"
+		       "'stages':[{'numbers':'1','items':['i'],'task':{'label':'l','shell':'x'}}]}}}",
+		    "'state':'failed','job':{'size':1,'data':{'parts':[[1,1]],"
+		    "'outline':[{'numbers':'1','task':{'label':'l'}}]}}}" },
+		/* No content of a result forges a line, an id or a hash. */
+		{ "{\n'state':'done',\n'result_hash':'0000000000000000','id':'" ID "','v':1}\n", "'state':'done'}" },
+		{ HEAD "'state':'done'}\n{'v':1,'id':'q.1.bbbbbbbbbbbb','state':'done'}", NULL },
+		{ HEAD "'state':'done','id':'q.1.bbbbbbbbbbbb'}", NULL },
+		{ "{'v':1,'id':'other.1.aaaaaaaaaaaa','state':'done'}", NULL },
+		{ "{'v':1,'id':'q.2.aaaaaaaaaaaa','state':'done'}", NULL },
+		{ HEAD "'state':'running'}", NULL },
+		{ "", NULL },
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		struct history_line line;
+		struct history_key key;
+
+		ck_assert_msg(make_record(cases[i].result, &line) == (cases[i].rest != NULL), "%s", cases[i].result);
+		if (!cases[i].rest)
+			continue;
+		char *rest = replace_quotes(cases[i].rest);
+
+		ck_assert(history_parse_key(line.text, line.len, &key));
+		ck_assert_str_eq(key.hash, line.key.hash);
+		ck_assert_str_ne(key.hash, "0000000000000000");
+		ck_assert_str_eq(strstr(line.text, key.hash) + strlen(key.hash) + strlen("\","), rest);
+		free(rest);
+		free(line.text);
+	}
+}
+END_TEST
+
+START_TEST(hash_covers_the_omitted_definition)
+{
+	struct history_line one, other;
+
+	ck_assert(make_record(HEAD "'state':'failed','task':{'argv':['a']}}", &one));
+	ck_assert(make_record(HEAD "'state':'failed','task':{'argv':['b']}}", &other));
+	ck_assert_str_ne(one.key.hash, other.key.hash);
+	free(one.text);
+	free(other.text);
+}
+END_TEST
+
+START_TEST(file_names)
+{
+	static const char *const invalid[] = { "1/2026-02-30.0.jsonl.gz", "01/2026-03-01.0.jsonl.gz",
+		"4294967296/retried.0.jsonl.gz", "1/other.0.jsonl.gz", "1/retried.-1.jsonl.gz", "1/retried.0.jsonl",
+		"../1/retried.0.jsonl.gz", "" };
+	struct history_line line;
+	struct history_file file;
+	char name[HISTORY_NAME_SIZE];
+
+	ck_assert(make_record(HEAD "'state':'done','ended':'2026-03-01T23:59:59.999Z','at':'2026-03-02T00:00:00Z'}",
+	    &line));
+	free(line.text);
+	ck_assert_str_eq(history_write_name(&(struct history_file){ 7, line.day, 12 }, name),
+	    "7/2026-03-01.12.jsonl.gz");
+	ck_assert(history_parse_name(name, &file) && file.seg == 7 && file.day == line.day && file.number == 12);
+	ck_assert(history_parse_name("0/retried.0.jsonl.gz", &file) && file.day == HISTORY_LABELS);
+	for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+		ck_assert_msg(!history_parse_name(invalid[i], &file), "%s", invalid[i]);
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("history_record");
+	TCase *tcase = tcase_create("history_record");
+
+	tcase_add_test(tcase, records);
+	tcase_add_test(tcase, hash_covers_the_omitted_definition);
+	tcase_add_test(tcase, file_names);
+	suite_add_tcase(suite, tcase);
+	SRunner *runner = srunner_create(suite);
+	srunner_run_all(runner, CK_NORMAL);
+	const int failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}
