@@ -17,15 +17,39 @@
 #include "core/util/array.h"
 #include "lib/api/daemon.h"
 
+#define DUPLICATES_MIN 1024 /* a set with fewer hashes is not worth sorting */
+
 /* ---- sets ---- */
+
+static int
+compare_hashes(const void *a, const void *b)
+{
+	const uint64_t one = *(const uint64_t *)a, other = *(const uint64_t *)b;
+
+	return (one > other) - (one < other);
+}
+
+/* Also removes the duplicates. */
+static void
+sort_set(struct name_set *set)
+{
+	qsort(set->hashes, (size_t)set->count, sizeof *set->hashes, compare_hashes);
+	set->distinct = 0;
+	for (int i = 0; i < set->count; i++)
+		if (set->distinct == 0 || set->hashes[i] != set->hashes[set->distinct - 1])
+			set->hashes[set->distinct++] = set->hashes[i];
+	set->count = set->distinct;
+}
 
 void
 name_set_add(struct name_set *set, const char *name, size_t len)
 {
+	/* Any number of records can name the same piece. */
+	if (set->count >= 2 * set->distinct + DUPLICATES_MIN)
+		sort_set(set);
 	uint64_t *hash = array_add(&set->hashes, &set->count, &set->room, sizeof *hash);
 
 	*hash = text_hash(name, len);
-	set->sorted = false;
 }
 
 void
@@ -40,14 +64,6 @@ name_set_add_digests(struct name_set *set, const char *data, size_t len)
 	}
 }
 
-static int
-compare_hashes(const void *a, const void *b)
-{
-	const uint64_t one = *(const uint64_t *)a, other = *(const uint64_t *)b;
-
-	return (one > other) - (one < other);
-}
-
 bool
 name_set_has(struct name_set *set, const char *name, size_t len)
 {
@@ -55,9 +71,8 @@ name_set_has(struct name_set *set, const char *name, size_t len)
 
 	if (set->count == 0)
 		return false;
-	if (!set->sorted)
-		qsort(set->hashes, (size_t)set->count, sizeof hash, compare_hashes);
-	set->sorted = true;
+	if (set->count > set->distinct)
+		sort_set(set);
 	return bsearch(&hash, set->hashes, (size_t)set->count, sizeof hash, compare_hashes);
 }
 
@@ -86,6 +101,21 @@ references_is_given(struct references *references, const char *token, size_t len
 	    (len > TOKEN_LEN && name_set_has(&references->given_tokens, token, TOKEN_LEN));
 }
 
+bool
+references_covers_given(struct references *references, const char *token, size_t len)
+{
+	return references_is_given(references, token, len) || name_set_has(&references->given_jobs, token, len);
+}
+
+bool
+references_is_recent(const struct references *references, const struct rec_result *result)
+{
+	/* A task that has never started has no other time than that of its result. */
+	const int64_t ended_ms = result->outcome.ended_wall_ms ? result->outcome.ended_wall_ms : result->at_wall_ms;
+
+	return ended_ms > references->began_ms - references->keep_ms;
+}
+
 void
 references_free(struct references *references)
 {
@@ -96,6 +126,8 @@ references_free(struct references *references)
 		name_set_free(sets[i]);
 	json_decref(references->schedules);
 	json_decref(references->tasks);
+	free(references->jobs);
+	arena_free(&references->arena);
 	*references = (struct references){ 0 };
 }
 
@@ -105,8 +137,7 @@ find_given(struct scan *scan, const char *text)
 {
 	for (size_t len; scan->references->given && text && *text; text += len ? len : 1) {
 		len = strspn(text, "0123456789abcdefghijklmnopqrstuvwxyz_");
-		if (references_is_given(scan->references, text, len) ||
-		    name_set_has(&scan->references->given_jobs, text, len))
+		if (references_covers_given(scan->references, text, len))
 			snprintf(scan->in_use, sizeof scan->in_use, "%.*s", (int)len, text);
 	}
 }
@@ -136,13 +167,32 @@ add_needs_of_task(struct scan *scan, const struct node *node, const char *token,
 }
 
 static void
+add_job(struct references *references, const char *token, const struct rec_job_data *data, bool is_recent)
+{
+	struct job_reference *job =
+	    array_add(&references->jobs, &references->job_count, &references->job_room, sizeof *job);
+	struct job_place *parts = arena_alloc(&references->arena, (size_t)data->part_count * sizeof *parts);
+
+	for (int i = 0; i < data->part_count; i++)
+		parts[i] = data->parts[i];
+	*job = (struct job_reference){ .is_recent = is_recent,
+		.data = { .parts = parts,
+		    .part_count = data->part_count,
+		    .retry_of = arena_string(&references->arena, data->retry_of) } };
+	snprintf(job->token, sizeof job->token, "%.*s", TOKEN_LEN, token);
+}
+
+static void
 read_live(struct scan *scan, const struct node *node, const char *text, size_t len)
 {
 	struct arena arena = { 0 };
 	struct rec_batch batch;
+	struct record record;
 	const char *why;
 
 	find_given(scan, text);
+	if (node->kind == NODE_JOB_DATA && record_decode(&arena, REC_JOB_DATA, text, len, &record, &why))
+		add_job(scan->references, node->task.token, &record.job_data, true);
 	if (node->kind == NODE_SCHEDULE)
 		add_needs(scan->references->schedules, node->schedule, text);
 	else if (node->kind == NODE_JOB_DATA)
@@ -158,16 +208,22 @@ read_live(struct scan *scan, const struct node *node, const char *text, size_t l
 	arena_free(&arena);
 }
 
-/* A retry of a job delivers the files of the members that it has not repeated. */
+/* Does nothing unless the result is that of a job. */
 static void
-find_given_in_result(struct scan *scan, const char *text, size_t len)
+read_ended_job(struct scan *scan, const char *token, bool is_given, const char *text, size_t len)
 {
 	struct arena arena = { 0 };
 	struct record record;
 	const char *why;
 
-	if (record_decode(&arena, REC_RESULT, text, len, &record, &why) && record.result.job)
-		find_given(scan, record.result.job->data.retry_of);
+	if (record_decode(&arena, REC_RESULT, text, len, &record, &why) && record.result.job) {
+		const struct rec_job_data *data = &record.result.job->data;
+
+		add_job(scan->references, token, data, references_is_recent(scan->references, &record.result));
+		/* A retry of a job delivers the files of the members that it has not repeated. */
+		if (!is_given)
+			find_given(scan, data->retry_of);
+	}
 	arena_free(&arena);
 }
 
@@ -224,8 +280,8 @@ on_data(void *context, const struct zk_reply *reply)
 		name_set_add_digests(is_given ? &references->released : &references->inputs, data, len);
 	if (!is_result)
 		read_live(scan, &reply->node, data, len);
-	else if (references->given && !is_given)
-		find_given_in_result(scan, data, len);
+	else if (!token_is_member(token, NULL, NULL))
+		read_ended_job(scan, token, is_given, data, len);
 }
 
 static void
@@ -316,7 +372,10 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		return call_fail(call, ZKQ_EINVAL,
 		    "no valid queue owns these files; remove them by hand if they are obsolete");
 	references->keep_ms = config->record.queue.retain_age_ms;
+	references->keep_history = config->record.queue.keep_history;
 	references->has_queue = true;
+	references->began_ms = link_wall_ms();
+	references->reads_results |= references->reads_history && queue_has_history(&config->record.queue);
 	references->schedules = json_object();
 	references->tasks = json_object();
 	EACH_ITEM (given, references->given) {
@@ -330,10 +389,7 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		return call_fail(call, ZKQ_EINVAL, "cannot read all of the queue: %s; see 'zkq admin fsck'",
 		    rc_word(scan.failure));
 	if (error == ZKQ_OK && scan.in_use[0])
-		return call_fail(call, ZKQ_EINVAL,
-		    "%s is in use, so nothing was deleted; wait for its job and for the tasks that name it; if "
-		    "its job was retried, prune the whole job",
-		    scan.in_use);
+		return call_fail(call, ZKQ_EINVAL, IN_USE_FORMAT, scan.in_use);
 	json_object_foreach (jobs, token, inputs)
 		if (get_string(job_ids, token))
 			json_object_set(references->tasks, get_string(job_ids, token), inputs);

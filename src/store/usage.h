@@ -8,7 +8,8 @@
 #include "store/session.h"
 
 #define LIMIT_MESSAGE \
-	"queue %s has reached its limit of %lld MiB; free space with 'zkq prune', or use 'zkq queue set --max-stored'"
+	"queue %s has reached its limit of %lld MiB; free space with 'zkq prune', or use 'zkq queue set' to raise " \
+	"--max-stored or to shorten --keep, the time for which output and returned files stay"
 
 /* handle is that of the session. */
 void usage_init(struct event_base *base, struct session *session, struct zkq *handle);

@@ -184,6 +184,7 @@ EXTRA_DIST += \
 	%D%/store/test_access.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
+	%D%/store/test_history_files.py \
 	%D%/store/test_input.py \
 	%D%/store/test_large.py \
 	%D%/store/test_output.py \

@@ -12,6 +12,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/history.h"
 #include "lib/reader/select.h"
 #include "lib/reader/tries.h"
 #include "lib/store_client/client.h"
@@ -45,6 +46,10 @@ add_task(void *context, json_t *task)
 	const json_t *error = json_object_get(task, "error");
 	struct task_id id;
 
+	if (error && history_has_failed(prune->call, get_string(task, "id"))) {
+		prune->error = history_check(prune->call, get_string(task, "id"));
+		return;
+	}
 	if (error || !describes_result(task) || !id_parse(get_string(task, "id"), &id)) {
 		prune->error = call_fail(prune->call, error ? ZKQ_ENOENT : ZKQ_EINVAL, "%s: %s", get_string(task, "id"),
 		    get_string_or(error, "message", "it has not ended; wait for it, or cancel it"));
@@ -68,6 +73,9 @@ add_tries(struct prune *prune, const char *name)
 
 	int error = job_tries_read(prune->call, &id, false, &tries);
 
+	/* The chain of tries also ends where the history cannot be read. */
+	if (history_has_failed(prune->call, name))
+		error = history_check(prune->call, name);
 	for (int i = 0; i < tries.count && error == ZKQ_OK; i++) {
 		const struct job_info *job = &tries.jobs[i];
 
@@ -161,6 +169,8 @@ prune_now(struct zkq_call *call, const json_t *request)
 	json_t *tokens;
 	int error;
 
+	/* A prune changes only the store, so it can accept a task whose result has left ZooKeeper. */
+	call->reads_history = true;
 	if (has_ids)
 		error = select_objects(call, &filter, false, add_task, &prune);
 	else
