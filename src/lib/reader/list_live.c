@@ -31,14 +31,16 @@ struct candidate {
 	const struct task *task;
 	enum reason reason;
 	json_t *object; /* while it is in the page */
+	bool ended;     /* its result has appeared since the snapshot was taken */
 };
 
 struct candidates {
 	struct task_list *list;
 	struct candidate *items;
 	int count, room;
-	int certain;  /* how many of them match whatever their details are */
-	int page_end; /* the index after the last candidate of the current page */
+	int certain;      /* how many of them match whatever their details are */
+	int page_end;     /* the index after the last candidate of the current page */
+	bool omits_ended; /* leave out the tasks that end before their definitions are read */
 };
 
 static bool
@@ -236,7 +238,7 @@ on_details(void *context, const struct zk_reply *reply)
 
 	assert(reply->arg < (uint64_t)candidates->page_end);
 	if (reply->rc != RC_OK)
-		return; /* the task has ended */
+		return; /* the task has ended; see find_ended() */
 	if (reply->node.kind == NODE_CLAIM) {
 		put_time(object, "claimed", reply->stat.ctime_ms);
 		if (!reply->bad)
@@ -271,11 +273,16 @@ fetch_definition(struct plan *plan, uint64_t arg, const struct task *task, json_
 	plan_get(plan, 0, arg, node_batch(queue, task->segment->seg, batch), kind, false);
 }
 
+static bool
+needs_definitions(const struct task_list *list)
+{
+	return !list->brief || filter_needs_definition(&list->filter);
+}
+
 static int
 read_details(struct candidates *candidates, int first)
 {
 	struct zkq_call *call = candidates->list->call;
-	const bool brief = candidates->list->brief && !filter_needs_definition(&candidates->list->filter);
 	json_t *batches = json_object();
 
 	for (int i = first; i < candidates->page_end; i++) {
@@ -284,7 +291,7 @@ read_details(struct candidates *candidates, int first)
 		if (task->is_job)
 			plan_get(&call->plan, 0, (uint64_t)i,
 			    node_job(NODE_JOB, task->segment->queue->name, task->token), REC_JOB, false);
-		if (brief)
+		if (!needs_definitions(candidates->list))
 			continue;
 		if (task->phase == TASK_CLAIMED)
 			plan_get(&call->plan, 0, (uint64_t)i, claim_node(task->aux.claim), REC_STARTED, false);
@@ -292,6 +299,35 @@ read_details(struct candidates *candidates, int first)
 	}
 	json_decref(batches);
 	return call_read(call, on_details, candidates);
+}
+
+static void
+on_result_checked(void *context, const struct zk_reply *reply)
+{
+	struct candidates *candidates = context;
+
+	candidates->items[reply->arg].ended = reply->rc == RC_OK;
+}
+
+/*
+ * Marks the tasks of the page that have ended since the snapshot, and whose definitions were therefore gone. They would
+ * be listed as live and without a name. If the list includes results, the search that follows finds them.
+ *
+ * A missing definition alone does not prove the end, because a change of priority renames the znode of a task.
+ */
+static int
+find_ended(struct candidates *candidates, int first)
+{
+	struct zkq_call *call = candidates->list->call;
+
+	for (int i = first; i < candidates->page_end; i++) {
+		const struct task *task = candidates->items[i].task;
+		const struct task_id id = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
+
+		if (!json_object_get(candidates->items[i].object, "task"))
+			plan_exists(&call->plan, 0, (uint64_t)i, node_result(&id), false);
+	}
+	return call_read(call, on_result_checked, candidates);
 }
 
 static json_t *
@@ -334,8 +370,12 @@ list_page(struct candidates *candidates, int first)
 		items[i].object = describe_candidate(&list->snapshot, &items[i]);
 	if (error == ZKQ_OK)
 		error = read_details(candidates, first);
+	if (error == ZKQ_OK && candidates->omits_ended && needs_definitions(list))
+		error = find_ended(candidates, first);
 	for (int i = first; i < candidates->page_end; i++) {
-		if (error == ZKQ_OK)
+		if (items[i].ended)
+			list->matching--;
+		else if (error == ZKQ_OK)
 			deliver(list, items[i].object);
 		json_decref(items[i].object);
 	}
@@ -358,7 +398,7 @@ list_candidates(struct candidates *candidates)
 int
 list_live_tasks(struct task_list *list, const struct queue *const *queues)
 {
-	struct candidates candidates = { .list = list };
+	struct candidates candidates = { .list = list, .omits_ended = true };
 
 	if (list->filter.id_prefix)
 		add_newest_first(&candidates, queues);

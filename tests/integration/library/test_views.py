@@ -4,11 +4,13 @@ import itertools
 import json
 import os
 import re
+import subprocess
 import threading
 import time
 import unittest
 
 from harness import democlusters, libclient, stories
+from harness.proxy import UP, Forwarder
 from harness.stories import Cluster
 
 PROBLEMS = [
@@ -26,6 +28,42 @@ def packets_received(cluster):
     (server,) = cluster.ensemble.servers
     own = re.search(r"recved=(\d+),[^)]*sid=0x%x," % cluster.client.client_id[0], server.ask("cons", 30.0))
     return server.counters()["zk_packets_received"] - int(own[1])
+
+
+class Interruption(Forwarder):
+    """Calls a function before it forwards the message with this number among those that concern the queue."""
+
+    def __init__(self, target, number, function):
+        self.remaining, self.function = number, function
+        super().__init__(target)
+
+    def pass_on(self, pair, way, data):
+        if way == UP and b"/queues/default/" in data:
+            if self.remaining == 0:
+                self.function()
+            self.remaining -= 1
+        return super().pass_on(pair, way, data)
+
+
+class Lists(unittest.TestCase):
+    def test_task_ends_during_a_list(self):
+        """Whichever request of the list the end of a task precedes, the task is listed once, and with its name."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            host, port, chroot = re.match(r"([^:]+):(\d+)[^/]*(.*)", cluster.environment["ZKQ_ZK"]).groups()
+            for number in itertools.count():
+                (task_id,) = cluster.submit("--name=brief", "true")
+                with Interruption((host, int(port)), number, lambda: cluster.zkq("cancel", task_id)) as link:
+                    output = subprocess.check_output(
+                        cluster.program("zkq") + ["status", "--all", "--json", "--zk=" + link.endpoint + chroot],
+                        env=cluster.environment,
+                    )
+                names = [task.get("name") for task in json.loads(output)["items"] if task["id"] == task_id]
+                self.assertEqual(names, ["brief"], f"the task ended before message {number}")
+                if link.remaining >= 0:
+                    break
+            self.assertGreater(number, 3)
 
 
 class Views(unittest.TestCase):
