@@ -39,6 +39,7 @@ GUIDE_PAGES = \
 	%D%/zkq-http.7 \
 	%D%/zkq-install.7 \
 	%D%/zkq-jobs.7 \
+	%D%/zkq-known-problems.7 \
 	%D%/zkq-kubernetes.7 \
 	%D%/zkq-limits.7 \
 	%D%/zkq-pipelines.7 \

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A model of the contract in zkq-files(7), which is the reference of test_contract.py. The numbers are its sentences.
+"""A model of the contract in zkq-files(7), which is the reference of test_contract.py. The numbers are its rules.
 
 A tree maps paths to contents, and a result maps paths to Versions. Each member of an array counts as a task. Links,
 modes, times and exclusions are left to test_local_run.py, and trust to test_write_back.py.

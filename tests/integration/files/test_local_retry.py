@@ -291,7 +291,7 @@ class Round:
         shutil.copytree(self.original, copy)
         for path in copy.rglob("*"):
             os.utime(path, (0, 0))
-        # A task cannot append to a file that it was not sent, so its own file replaces that one (sentence 5).
+        # A task cannot append to a file that it was not sent, so its own file replaces that one (rule 5).
         if self.case["removal"] == "collect" and self.send != ".":
             shutil.rmtree(copy / "done", ignore_errors=True)
         subprocess.run(["./work.sh", *self.items], cwd=copy, check=True, env=self.trial.cluster.environment)
