@@ -50,8 +50,9 @@ cron_report_repeat(const char *queue, const char *name)
 	cli_try("schedule.list", json_pack("{ss ss si}", "queue", queue, "follows", name, "history", 0), NULL, NULL,
 	    &reply);
 	EACH_ITEM (follower, json_object_get(reply, "items"))
-		cli_message_once("%s follows %s, but does not repeat its ended or missed runs; to list them: "
-				 "zkq cron show %s -Q %s",
+		cli_message_once(
+		    "%s follows %s, but does not run again by itself for times that have ended or were missed; "
+		    "to list them: zkq cron show %s -Q %s",
 		    get_string(follower, "name"), name, get_string(follower, "name"), queue);
 }
 

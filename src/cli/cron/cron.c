@@ -74,7 +74,8 @@ const struct option_row cron_options[] = {
 	{ .name = "follows",
 	    .argument = "SCHEDULE",
 	    .kind = OPTION_TEXT,
-	    .help = "wait until this schedule has succeeded for the same date, or for SCHEDULE@yesterday" },
+	    .help =
+		"wait until SCHEDULE has succeeded for the same date; with SCHEDULE@yesterday, for the day before" },
 	{ 0 },
 };
 

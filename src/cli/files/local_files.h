@@ -15,7 +15,7 @@
 #define TRUST_FILE_ROW \
 	{ \
 		.name = "trust-file", .kind = OPTION_FLAG, .into = &settings.trust_file, \
-		.help = "let a file or download reach all of your files and your environment" \
+		.help = "allow pipelines and downloads to access any local file or variable" \
 	}
 
 /* Permits a file or directory that the command line names. Has no effect after local_confine(). */

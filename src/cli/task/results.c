@@ -18,7 +18,10 @@ static int max_count;
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
 	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all tasks, ended or not" },
-	{ .name = "ended", .kind = OPTION_FLAG, .into = &ended, .help = "tasks that have ended; there may be none" },
+	{ .name = "ended",
+	    .kind = OPTION_FLAG,
+	    .into = &ended,
+	    .help = "only ended tasks; succeed even if there are none" },
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
@@ -167,8 +170,9 @@ const struct command command_results = {
 	.examples = "zkq results --since=1h >results.csv\n"
 		    "zkq results --ended --csv -o id,user,date,wait,cpu\n"
 		    "zkq results --json last",
-	.notes = "ID may be a name, 'last', or '-' for stdin. Without --csv, -o prints a table. "
-		 "Exit status: 1 if some tasks have not ended or do not exist, or if a tail is left out.",
+	.notes = "ID may be a name, 'last', or '-' for stdin. Without --csv, -o prints a table. Exit status: 1 if "
+		 "some tasks have not ended or do not exist, or if the end of an output is left out because it "
+		 "contains a secret.",
 	.options = options,
 	.reads = true,
 	.columns = task_columns,

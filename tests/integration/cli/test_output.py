@@ -464,7 +464,7 @@ def submitting():
         out="",
         err_has=[
             "outcome unknown: it was sent, but no answer was received",
-            "look for token tok000000001, or use --idempotency-key",
+            "look for token tok000000001 to see whether the task was accepted; next time, use --idempotency-key",
         ],
     )
     expect(
