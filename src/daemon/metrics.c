@@ -74,6 +74,8 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Additional slots that the tasks of the queue could use now." },
 	[METRIC_QUEUE_SLOTS_USED] = { "zkq_queue_slots_used", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Slots that the running tasks of the queue take." },
+	[METRIC_SLOT_SECONDS] = { "zkq_queue_slot_seconds_total", METRIC_COUNTER, OF_LEADER, { "queue" },
+	    "Time for which the tasks of the queue have held slots, including running tasks and services." },
 	[METRIC_SHARE] = { "zkq_queue_share_ratio", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Part that the queue holds of the workers for which several queues wait; see zkq-sharing(7)." },
 	[METRIC_SHARE_DUE] = { "zkq_queue_share_due_ratio", METRIC_GAUGE, OF_LEADER, { "queue" },

@@ -75,6 +75,7 @@ add_queue(void *context, const struct queue_view *view)
 	}
 	other->paused = other->paused && view->paused;
 	other->slots_used += view->slots_used;
+	other->counts.slot_seconds += view->counts.slot_seconds;
 	other->share += view->share;
 	other->share_due += view->share_due;
 	if (view->oldest_ms > other->oldest_ms)
@@ -102,6 +103,8 @@ collect_queues(const struct queues *queues, struct metrics *metrics)
 		metrics_add(metrics, METRIC_PAUSED, q->paused, q->name, NULL);
 	for (q = first; q < end; q++)
 		metrics_add(metrics, METRIC_QUEUE_SLOTS_USED, q->slots_used, q->name, NULL);
+	for (q = first; q < end; q++)
+		metrics_add(metrics, METRIC_SLOT_SECONDS, q->counts.slot_seconds, q->name, NULL);
 	for (q = first; q < end; q++)
 		metrics_add(metrics, METRIC_SHARE, q->share, q->name, NULL);
 	for (q = first; q < end; q++)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/leader/leader.h"
+#include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/demand.h"
 #include "core/tree/diagnose.h"
@@ -106,6 +107,9 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 {
 	demand_update(d->tree);
 	sharing_update(d->tree);
+	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
+		for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
+			claim_charge(claim, now_ms);
 	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		const struct queue_share share = sharing_of_queue(queue);
 		struct queue_view view = {

@@ -55,6 +55,31 @@ estimate_wait_ms(const struct worker *worker)
 	return (int64_t)(2 * run_ms * (double)-load->free / (double)load->slots);
 }
 
+/* Call this before the claims of the worker change, because they determine the speed of its clock. */
+static void
+advance_held_time(struct worker *worker, int64_t now_ms)
+{
+	const struct policy_worker *load = &worker->place.load;
+	const double speed = load->free < 0 ? (double)load->slots / (double)(load->slots - load->free) : 1;
+
+	if (now_ms <= worker->held_at_ms)
+		return;
+	if (worker->claims && worker->live != LIVE_MISSING)
+		worker->held_ms += speed * (double)(now_ms - worker->held_at_ms);
+	worker->held_at_ms = now_ms;
+}
+
+void
+claim_charge(struct claim *claim, int64_t now_ms)
+{
+	const struct task *task = claim->task;
+	const double slots = (double)task->class->round.place.placing.need.slots / UNIT;
+
+	advance_held_time(claim->worker, now_ms);
+	task->segment->queue->counts.slot_seconds += slots * (claim->worker->held_ms - claim->charged_ms) / 1000;
+	claim->charged_ms = claim->worker->held_ms;
+}
+
 struct claim *
 claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *task, uint32_t run, struct fence fence)
 {
@@ -68,6 +93,8 @@ claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *tas
 	claim->fence = fence;
 	claim->assigned_ms = tree->now_ms;
 	claim->wait_ms = estimate_wait_ms(worker);
+	advance_held_time(worker, tree->now_ms);
+	claim->charged_ms = worker->held_ms;
 	HASH_ADD(hh, worker->claims, n, sizeof claim->n, claim);
 	task_move(tree, task, TASK_CLAIMED);
 	task->aux.claim = claim;
@@ -86,6 +113,7 @@ claim_free(struct tree *tree, struct claim *claim)
 	assert(worker->unresolved > 0);
 	assert(worker->unresolved == HASH_COUNT(worker->claims));
 	assert(claim->phase != CLAIM_FROZEN || tree->frozen > 0);
+	claim_charge(claim, tree->now_ms);
 	HASH_DEL(worker->claims, claim);
 	worker->unresolved--;
 	round_remove_claim(&task->class->round, task->priority, &worker->place);

@@ -37,6 +37,7 @@ struct claim {
 	bool seen;                        /* present in the listing that is being processed */
 	bool any; /* until the claim is written, its task may be swapped for one of the same class and priority */
 	int64_t assigned_ms; /* when the leader created the claim, or found it in a listing */
+	double charged_ms;   /* the worker's held_ms up to which the queue has been charged for this claim */
 	int64_t wait_ms;     /* how long the task was then expected to wait behind the worker's other claims, at most */
 	/* Data that leader/revoke.c reads before it takes the task away from a lost worker: */
 	struct read *fetch;           /* pending read of the retry record, or of whether the task has started */
@@ -61,6 +62,12 @@ struct claim *claim_new(struct tree *tree, struct worker *worker, uint64_t n, st
     struct fence fence);
 /* Frees the claim and moves its task to TASK_UNREAD. The caller must then decide what happens to the task. */
 void claim_free(struct tree *tree, struct claim *claim);
+/*
+ * Adds the time for which the claim has held its slots, since the last call, to the slot seconds of its queue. now_ms
+ * is on the clock of tree.now_ms. claim_free() does this too. The leader does not know which of a worker's claims are
+ * prefetched, so claims that exceed its slots share them in proportion.
+ */
+void claim_charge(struct claim *claim, int64_t now_ms);
 struct claim *claim_numbered(const struct worker *worker, uint64_t n); /* returns NULL if unknown */
 struct node claim_node(const struct claim *claim);
 /* Returns the znode of an order for the claim. It has the claim's queue, which determines who may read it. */

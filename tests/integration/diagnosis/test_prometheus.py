@@ -133,6 +133,7 @@ class Monitoring(unittest.TestCase):
             }
             self.assertEqual({key: values[key] for key in expected}, expected)
             self.assertAlmostEqual(values["Failure ratio, by queue", "default"], 0.25, delta=0.15)
+            self.assertGreater(values["Slot hours, by queue", "default"], 0)
             for variable, value in zip(dashboard["templating"]["list"][1:], ("zkq", "default")):
                 series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
                 self.assertEqual({labels[label] for labels, _ in prometheus.query(substitute(series))}, {value})
