@@ -21,6 +21,7 @@ REFERENCE_PAGES = \
 	%D%/zkq-task.5 \
 	%D%/zkq-token.1 \
 	%D%/zkq-update.1 \
+	%D%/zkq-usage.1 \
 	%D%/zkq-wait.1 \
 	%D%/zkq-web.1 \
 	%D%/zkq-worker.1 \

@@ -33,7 +33,7 @@
 	X(cron_set) X(cron_list) X(cron_show) X(cron_run) X(cron_cancel) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_apply) X(cron_export) X(cron_import) \
 	X(retry) X(dismiss) \
-	X(results) X(notify) \
+	X(results) X(usage) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_remove) X(prune) \
@@ -77,7 +77,7 @@ print_help(FILE *out)
 	    "          queue     list, create, pause and configure queues\n"
 	    "          doctor    diagnose problems of the cluster and suggest fixes\n"
 	    "Also:     show wait get results update hold release migrate dismiss\n"
-	    "          limit prune notify ping token admin dev\n"
+	    "          usage limit prune notify ping token admin dev\n"
 	    "\n"
 	    "Examples:\n"
 	    "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"

@@ -203,6 +203,7 @@ EXTRA_DIST += \
 	%D%/tasks/test_resubmit.py \
 	%D%/tasks/test_retries.py \
 	%D%/tasks/test_services.py \
+	%D%/tasks/test_usage.py \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \

@@ -24,6 +24,7 @@ LIBRARY_TESTS = \
 	%D%/test_spec \
 	%D%/test_submit \
 	%D%/test_typed \
+	%D%/test_usage \
 	%D%/test_view \
 	%D%/test_watch
 check_PROGRAMS += $(LIBRARY_TESTS)
@@ -49,6 +50,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_usage_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_view_SOURCES = %D%/test_view.c src/web/layout.c
 %C%_test_view_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_watch_LDADD = %D%/libfixture.a $(LDADD)

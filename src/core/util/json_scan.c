@@ -84,6 +84,68 @@ json_scan_has(const char *text, size_t len, const char *name)
 	return false;
 }
 
+/* Returns the comma or brace that ends the member of an object which begins at "at", or NULL. */
+static const char *
+find_member_end(const char *at, const char *end)
+{
+	for (int depth = 0; at < end; at++) {
+		if (*at == '"') {
+			at = find_closing_quote(at, end);
+			if (!at)
+				return NULL;
+		} else if (depth == 0 && (*at == ',' || *at == '}')) {
+			return at;
+		} else if (*at == '{' || *at == '[') {
+			depth++;
+		} else if (*at == '}' || *at == ']') {
+			depth--;
+		}
+	}
+	return NULL;
+}
+
+static bool
+is_selected(const char *member, const char *end, const char *const *names)
+{
+	const char *open = memchr(member, '"', (size_t)(end - member));
+	const char *close = open ? find_closing_quote(open, end) : NULL;
+
+	for (; close && *names; names++)
+		if (string_equals(open + 1, close, *names))
+			return true;
+	return false;
+}
+
+size_t
+json_scan_select(const char *text, size_t len, const char *const *names, char *out)
+{
+	const char *separator = memchr(text, '{', len);
+	size_t copied = 0;
+
+	out[0] = '\0';
+	if (!separator)
+		return 0;
+	out[copied++] = '{';
+	while (*separator != '}') {
+		const char *member = separator + 1;
+
+		separator = find_member_end(member, text + len);
+		if (!separator) {
+			out[0] = '\0';
+			return 0;
+		}
+		if (!is_selected(member, separator, names))
+			continue;
+		if (copied > 1)
+			out[copied++] = ',';
+		memcpy(out + copied, member, (size_t)(separator - member));
+		copied += (size_t)(separator - member);
+	}
+	out[copied++] = '}';
+	out[copied] = '\0';
+	return copied;
+}
+
 /* The memory that Jansson needs for a value, and in addition for an array or an object. */
 #define VALUE_BYTES 96
 #define CONTAINER_BYTES 192

@@ -27,5 +27,11 @@ bool json_scan_too_deep(const char *text, size_t len, int max);
  * safe, but may give either result. Allocates nothing, and may be called from any thread.
  */
 bool json_scan_has(const char *text, size_t len, const char *name);
+/*
+ * Copies the object in the len bytes of text to out, with only the members whose names are in the NULL-terminated list,
+ * and returns the length of the copy. out must hold len + 1 bytes. Names are compared as by json_scan_has(). Invalid
+ * JSON is safe, but the copy may be valid if the error is in another member. May be called from any thread.
+ */
+size_t json_scan_select(const char *text, size_t len, const char *const *names, char *out);
 /* Estimates the bytes of memory that parsing the text would take, which can be a hundred times its length. */
 size_t json_scan_memory(const char *text, size_t len);

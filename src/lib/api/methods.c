@@ -21,6 +21,7 @@
 	X(cluster_history) \
 	X(cluster_overview) \
 	X(cluster_ping) \
+	X(cluster_usage) \
 	X(dispatcher_list) \
 	X(failure_list) \
 	X(identity_get) \

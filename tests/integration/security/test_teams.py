@@ -939,6 +939,7 @@ class Teams(TeamCase):
             ("schedule.list", {}),
             ("worker.list", {}),
             ("limit.list", {}),
+            ("cluster.usage", {}),
         ]
         with self.begin() as cluster:
             self.start()
@@ -961,6 +962,11 @@ class Teams(TeamCase):
                         reply = web("POST", "/v1/" + method, request, **caller)
                         if method in ("failure.list", "task.list"):
                             self.assertEqual(failed in json.dumps(reply.json), name != "render")
+                        if method == "cluster.usage":
+                            self.assertEqual("sales" in json.dumps(reply.json), name != "render")
+                            codes = {entry["code"] for entry in reply["missing"]}
+                            self.assertIn("UnreadableResults", codes)
+                            self.assertEqual("UnreadableQueues" in codes, name == "render")
             for key in "admin", "read":
                 output = self.zkq(key, "results", "--since=1h", code=1)
                 self.assertIn(failed, output)

@@ -24,6 +24,45 @@ class Features(unittest.TestCase):
             self.assertEqual(cluster.record(stories.QUEUE), before)
             self.assertEqual(cluster.unexpected_refusals(), {("queue.set", "max_priority")})
 
+    def test_usage(self):
+        """Whatever version 1.0 has recorded is stated as such, and both versions read the other's records."""
+        with mixed.Cluster(OLD) as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("old")
+            cluster.start_web()
+            cluster.version = NEW
+            cluster.worker("new")
+            cluster.ready(2)
+            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", OLD)))
+            ledger = stories.Ledger(cluster.folder)
+            script = "echo $ZKQ_ID $ZKQ_WORKER >> %s; [ $ZKQ_ATTEMPT = %%d ] || sleep 600" % ledger.path
+
+            for route in ["old"], ["new"], ["old", "new"], ["new", "old"], ["new", "old", "new"]:
+                task = new.submit("--hold", "--name=" + "-".join(route), "--cpus=2", "--shell", script % len(route))
+                for step, worker in enumerate(route):
+                    new.zkq("migrate", "--to=" + worker, task)
+                    if step == 0:
+                        new.zkq("release", task)
+                    cluster.wait(
+                        lambda: sum(line[0] == task for line in ledger.lines()) > step, mixed.DEADLINE_S, "an attempt"
+                    )
+                old.zkq("wait", task)
+
+            groups = json.loads(new.zkq("usage", "--by=name", "--json").stdout)["groups"]
+            self.assertEqual(
+                {group["key"]: (group["old_results"], group["unknown_attempts"]) for group in groups},
+                {
+                    "old": (1, 0),
+                    "new": (0, 0),
+                    "old-new": (0, 1),
+                    "new-old": (1, 0),
+                    "new-old-new": (0, 2),
+                },
+            )
+            self.assertIn("2 old results: written by version 1.0", new.zkq("usage").stderr)
+            done = mixed.Client(cluster, "remote", NEW, by_url=True).zkq("usage", code=78)
+            self.assertRegex(done.stderr, "if zkq-web is older than version .*, upgrade it")
+
     def test_max_priority(self):
         """An old client keeps the limit, an old standby is reported, and an old worker obeys a new leader."""
         with mixed.Cluster(NEW) as cluster:

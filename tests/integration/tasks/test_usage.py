@@ -1,0 +1,218 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq usage agrees with a ledger that the tasks write themselves."""
+import collections
+import csv
+import datetime
+import json
+import os
+import sys
+import unittest
+
+from harness import stories
+from harness.stories import Cluster
+
+# Each attempt writes a line with the time that it has taken so far, which is a lower bound of its usage.
+ATTEMPT = """
+import os, sys, time
+ledger, name, slots, gpus, failures, stay = sys.argv[1:]
+began, attempt = time.monotonic(), int(os.environ["ZKQ_ATTEMPT"])
+stays = stay == "stay" and attempt == 1
+while time.process_time() < (0.3 if stays else 0.03):
+    pass
+time.sleep(0.02)
+with open(ledger, "a") as file:
+    fields = os.environ["ZKQ_ID"], name, os.environ["ZKQ_WORKER"], slots, gpus
+    file.write("%s %s %s %s %s " % fields + "%f %f\\n" % (time.monotonic() - began, time.process_time()))
+if stays:
+    time.sleep(1000)
+sys.exit(attempt <= int(failures))
+"""
+Line = collections.namedtuple("Line", "id name worker slots gpus elapsed cpu")
+HOURS = "slot_hours", "gpu_hours", "cpu_hours"
+ROUNDING_S = 0.02  # of the totals in a result, for each attempt, and of hours with six decimals
+
+
+def parse_time(text):
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
+
+
+class Work:
+    """Submits tasks that write to the ledger."""
+
+    def __init__(self, cluster):
+        self.cluster, self.ledger = cluster, stories.Ledger(cluster.folder)
+        self.script = os.path.join(cluster.folder, "attempt.py")
+        with open(self.script, "w", encoding="utf-8") as file:
+            file.write(ATTEMPT)
+
+    def submit(self, name, *options, slots=1, gpus=0, failures=0, stay=False):
+        """The first attempts fail, as many as "failures". With stay, the first attempt runs until it is stopped."""
+        words = (
+            sys.executable,
+            "-S",
+            self.script,
+            self.ledger.path,
+            name,
+            slots,
+            gpus,
+            failures,
+            "stay" if stay else "-",
+        )
+        # The shell stays the parent, so that a signal leaves the CPU time with an orphan.
+        command = " ".join(map(str, words)) + "; exit $?"
+        (task,) = self.cluster.submit(
+            "--name=" + name, "--cpus=%g" % slots, "--gpus=%d" % gpus, *options, "--shell", command
+        )
+        return task
+
+    def lines(self):
+        return [Line(*line[:3], *map(float, line[3:])) for line in self.ledger.lines()]
+
+    def await_attempts(self, task, count=1):
+        self.cluster.wait(lambda: sum(line.id == task for line in self.lines()) >= count, 120, "attempts of " + task)
+
+
+class Usage(unittest.TestCase):
+    maxDiff = None
+
+    def run_zkq(self, cluster, *arguments, code=0):
+        done = cluster.zkq(*arguments)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done
+
+    def usage(self, cluster, *options):
+        reply = json.loads(self.run_zkq(cluster, "usage", "--json", *options).stdout)
+        reply["groups"] = {group.pop("key"): group for group in reply["groups"]}
+        reply["missing"] = {entry["code"]: entry.get("count") for entry in reply["missing"]}
+        return reply
+
+    def check_against_ledger(self, work, failures):
+        """Each task has used at least what its attempts wrote, and at most the time from its submission to its end."""
+        lines = work.lines()
+        ids = sorted({line.id for line in lines})
+        tasks = json.loads(self.run_zkq(work.cluster, "show", "--json", *ids).stdout)["items"]
+        lifetimes = {task["id"]: parse_time(task["ended"]) - parse_time(task["submitted"]) for task in tasks}
+        last = {line.id: line for line in lines}
+        for by in "name", "worker":
+            groups = self.usage(work.cluster, "--by=" + by)["groups"]
+            self.assertEqual(set(groups), {getattr(line, by) for line in last.values()})
+            for key, group in groups.items():
+                own = {task for task, line in last.items() if getattr(line, by) == key}
+                attempts = [line for line in lines if line.id in own]
+                self.assertEqual((group["tasks"], group["failures"]), (len(own), len(own & failures)), key)
+                slot, gpu, cpu = (group[name] * 3600 for name in HOURS)
+                for seconds, factor in (slot, "slots"), (gpu, "gpus"):
+                    least = sum(getattr(line, factor) * line.elapsed for line in attempts)
+                    most = sum(getattr(last[task], factor) * lifetimes[task] for task in own)
+                    self.assertTrue(least - ROUNDING_S <= seconds <= most + ROUNDING_S, (key, least, seconds, most))
+                least, most = sum(line.cpu for line in attempts), sum(lifetimes[task] for task in own)
+                self.assertTrue(least - ROUNDING_S <= cpu <= most + ROUNDING_S, (key, least, cpu, most))
+
+    @stories.short
+    def test_command(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            done = self.run_zkq(cluster, "usage")
+            self.assertEqual(done.stdout, "")
+            self.assertIn("no task ended from", done.stderr)
+            ended = cluster.result(*cluster.submit('--name=a,"b"', "true"))["ended"]
+            cluster.result(*cluster.submit("--name=c", "false"))
+            cluster.submit("--restart=always", "sleep", "1000")
+            cluster.wait(cluster.claims, 60, "the service runs")
+
+            done = self.run_zkq(cluster, "usage", "--since=30d", "--by=name")
+            header, *rows = done.stdout.splitlines()
+            self.assertEqual(header.split(), "NAME TASKS FAILURES SLOT HOURS GPU HOURS CPU HOURS".split())
+            self.assertEqual(
+                sorted(row.split()[:3] for row in rows), [["(total)", "2", "1"], ['a,"b"', "1", "0"], ["c", "1", "1"]]
+            )
+            self.assertIn("1 service: not counted", done.stderr)
+            self.assertIn("queue default: no history", done.stderr)
+
+            done = self.run_zkq(cluster, "usage", "--by=name", "--csv", "--quiet")
+            self.assertIn("1 service: not counted", done.stderr)
+            rows = {row.pop("name"): row for row in csv.DictReader(done.stdout.splitlines())}
+            self.assertEqual(
+                {name: {field: float(text) for field, text in row.items()} for name, row in rows.items()},
+                self.usage(cluster, "--by=name")["groups"],
+            )
+            self.assertEqual(self.usage(cluster, "--since=0", "-Q", "default")["total"]["tasks"], 2)
+            second = ended[:19] + "Z"
+            parts = [self.usage(cluster, option + second)["total"]["tasks"] for option in ("--until=", "--since=")]
+            self.assertEqual(parts, [0, 2])
+
+            for options, text in (
+                (["--by=host"], "must be queue, user, name or worker"),
+                (["--until=60d"], "--until must be later than --since, which is '30d'"),
+                (["--csv", "--json"], "cannot be combined"),
+            ):
+                self.assertIn(text, self.run_zkq(cluster, "usage", *options, code=64).stderr)
+            self.assertNotEqual(cluster.zkq("usage", "-Q", "absent").returncode, 0)
+
+    def test_agrees_with_ledger(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2":
+                cluster.worker(name, 4, extra=["--resource=gpu[0,1]"])
+            cluster.ready(2)
+            work = Work(cluster)
+            quickly = "--retry-delay=1ms", "--retry-max-delay=1ms"
+            moved = work.submit("moved", slots=2, stay=True)
+            abandoned = work.submit("abandoned", "--retries=1", "--retry-delay=1h", slots=1.5, gpus=1, failures=1)
+            service = work.submit("service", "--restart=always", "--retry-delay=1ms", "--retry-max-delay=1h")
+            failed = work.submit("failed", "--retries=1", *quickly, failures=2)
+            others = [
+                work.submit("twenty", "--retries=19", *quickly, slots=2, gpus=1, failures=19),
+                work.submit("array", "--array=1-3", "--retries=1", *quickly, slots=0.5, gpus=1, failures=1),
+            ]
+
+            # A migration stops and requeues an attempt in the same way as a preemption.
+            work.await_attempts(moved)
+            (first,) = (line.worker for line in work.lines() if line.id == moved)
+            self.run_zkq(cluster, "migrate", "--to=" + ("w2" if first == "w1" else "w1"), moved)
+            work.await_attempts(service, 3)
+            work.await_attempts(abandoned)
+            cluster.wait(lambda: cluster.state(abandoned) == "waiting", 60, "the task waits for its retry")
+            self.run_zkq(cluster, "wait", moved, *others)
+            self.run_zkq(cluster, "wait", failed, code=1)
+            self.assertLessEqual({"Running": 1, "Services": 1}.items(), self.usage(cluster)["missing"].items())
+            self.run_zkq(cluster, "cancel", "--yes", abandoned, service)
+            retried = self.run_zkq(cluster, "retry", failed).stdout.split()[0]
+            for task in abandoned, service, retried:
+                cluster.result(task, 120)
+
+            self.assertEqual(sum(line.name == "twenty" for line in work.lines()), 20)
+            self.check_against_ledger(work, {failed, retried})
+            (user,) = self.usage(cluster, "--by=user")["groups"].items()
+            self.assertEqual((user[0], user[1]["tasks"]), (cluster.result(failed)["submitter"].rpartition("@")[0], 9))
+
+    def test_lost_attempt_is_unknown(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            work = Work(cluster)
+            task = work.submit("lost", slots=2, stay=True)
+            work.await_attempts(task)
+            worker.kill()
+            cluster.worker("w1")
+            result = cluster.result(task, 120)
+            self.assertEqual(result["usage"], {"cpus": 2, "unknown_attempts": 1})
+            reply = self.usage(cluster)
+            self.assertEqual(reply["missing"]["UnknownAttempts"], 1)
+            self.assertAlmostEqual(reply["total"]["slot_hours"] * 3600, 2 * result["run_seconds"], delta=ROUNDING_S)
+
+    @stories.slow
+    def test_preempted(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            work = Work(cluster)
+            victim = work.submit("victim", "--preemptible", "-p", "1", slots=2, stay=True)
+            work.await_attempts(victim)
+            cluster.result(work.submit("urgent", "-p", "9", slots=2), 600)
+            self.assertEqual(cluster.result(victim, 120)["attempt"], 2)
+            self.check_against_ledger(work, set())
