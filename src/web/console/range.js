@@ -50,8 +50,8 @@ function timeField(name, label) {
 	return h('label', label, h('input', { key: value, type: 'datetime-local', value, onblur, onkeydown }));
 }
 
-/** preset: the period that the view shows if the address has no range. */
-export function rangeControl(preset) {
+/** preset: the period that the view shows if the address has no range. presets: the periods that it offers. */
+export function rangeControl(preset, presets = S.presets) {
 	const current = !param('until') && (param('since') ?? preset);
 	const choice = ([since, text]) =>
 		h(
@@ -65,7 +65,7 @@ export function rangeControl(preset) {
 		);
 	return h(
 		'div.range.inline.second',
-		Object.entries(S.presets).map(choice),
+		Object.entries(presets).map(choice),
 		timeField('since', S.since),
 		timeField('until', S.until),
 	);

@@ -45,6 +45,7 @@ def office_views(office):
         "/queue/default": ["Retention", "Live tasks"],
         "/queue/thumbs": ["Paused", "make-thumbnails"],
         "/failures": ["orders_2026_12", "smtp.example.org"],
+        "/usage?by=name": ["send-invoices", "running task"],
     }
 
 

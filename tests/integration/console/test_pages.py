@@ -57,6 +57,23 @@ class Console(unittest.TestCase):
             for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
                 page.visit(address, "that outlived the main process were killed")
 
+    def test_usage(self):
+        """The view has the figures and the statements of zkq usage, and reads them again only on request."""
+        with open_console(democlusters.start_empty) as (cluster, _, page):
+            cluster.result(*cluster.submit("--name=<b>wide</b>", "--array=1-2", "sleep", "0.2"))
+            cluster.result(*cluster.submit("--name=broken", "false"))
+            page.click('nav a[href="/usage"]')
+            page.wait_for_text("3 tasks ended in this period, with 1 failure", "queue default: no history")
+            page.click('main a[href*="by=name"]')
+            page.wait_for_text("broken", selector=".usage")
+            printed = cluster.zkq("usage", "--by=name", "--no-header").stdout
+            self.assertEqual(page.rows(".usage"), [line.split() for line in printed.splitlines()])
+
+            cluster.result(*cluster.submit("true"))
+            page.click("main .range button")
+            page.wait_for_text("4 tasks ended")
+            page.visit("/usage?queue=absent", "no such queue")
+
     @stories.slow
     def test_search_covers_all_results(self):
         """The filter and the search continue by themselves beyond the results that one request reads."""
