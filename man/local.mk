@@ -36,6 +36,7 @@ GUIDE_PAGES = \
 	%D%/zkq-cookbook.7 \
 	%D%/zkq-files.7 \
 	%D%/zkq-guarantees.7 \
+	%D%/zkq-history.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \
 	%D%/zkq-install.7 \

@@ -52,7 +52,7 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
 #define GUIDE_TOPICS "tutorial cookbook files pipelines schedules jobs yaml hooks"
-#define OPERATION_TOPICS "install kubernetes security users sharing"
+#define OPERATION_TOPICS "install kubernetes security users sharing history"
 #define LIMIT_TOPICS "limits known-problems guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
 #define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " LIMIT_TOPICS " " PROGRAMMING_TOPICS

@@ -30,7 +30,7 @@ import time
 import unittest
 import urllib.request
 
-from harness import SOURCE, democlusters, stories
+from harness import SOURCE, backends, democlusters, stories
 from harness.manpages import (
     CLI,
     COOKBOOK,
@@ -59,9 +59,11 @@ DRAWING, NOTATION, BUILD = (
 SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
 WEB = {"README.md", "zkq-http.7", "zkq-web.1"}  # pages whose examples use zkq-web at $URL, with $KEY
 CLOSED = WEB | {"zkq-znodes.7"}  # pages whose examples are for a tree with an access key
-WITH_STORE = {"zkq-store.8", "zkq-prune.1"}  # pages whose examples need a store
+WITH_STORE = {"zkq-store.8", "zkq-prune.1", "zkq-history.7"}  # pages whose examples need a store
+STORE_DIRECTORY = "/var/lib/zkq-store"  # in the examples
 OWN_QUEUES = {"zkq-sharing.7": "render,etl,reports"}  # page: the queues that its examples create
-READERS = ("curl ", "zkq status last", "zkq explain ", "zkq queue list")  # repeated until their output matches
+# These commands are repeated until their output matches.
+READERS = ("curl ", "zcat ", "zkq status last", "zkq explain ", "zkq queue list")
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; install/test_units.py and install/test_packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
@@ -219,6 +221,7 @@ class Place(Transcript):
             queues = OWN_QUEUES.get(self.page, "default,render")
             self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues=queues, extra=extra))
         if self.page in WITH_STORE:
+            self.cluster.objects = backends.Directory(self.folder + "-store")
             self.daemons.append(self.cluster.store(hosts=self.hosts, wait=False))
 
     def prepare(self):
@@ -242,6 +245,7 @@ class Place(Transcript):
             text,
         )
         text = text.replace(OTHER, self.hosts + "-other")
+        text = text.replace(STORE_DIRECTORY + "/", self.folder + "-store/")
         text = re.sub(HTTP, lambda _: self.address(self.page[:-2]), text)
         return self.real_ids(text)
 
