@@ -1,10 +1,12 @@
-# A model checker and two models of the protocol. They contain no product code.
-check_PROGRAMS += %D%/jobs %D%/protocol
+# A model checker and three models of the protocol. They contain no product code.
+check_PROGRAMS += %D%/history %D%/jobs %D%/protocol
 MODEL_CHECKER = \
 	%D%/main.c \
 	%D%/model.h \
 	%D%/search.c %D%/search.h \
 	%D%/store.c %D%/store.h
+%C%_history_SOURCES = $(MODEL_CHECKER) %D%/history.c
+%C%_history_LDADD =
 %C%_jobs_SOURCES = \
 	$(MODEL_CHECKER) \
 	%D%/jobs.c %D%/jobs.h \

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* main.c: the command line of both models. */
+/* main.c: the command line of all models. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,7 +57,7 @@ static void
 usage(void)
 {
 	fprintf(stderr,
-	    "usage: protocol|jobs [-qS] [-b NAME=NUMBER]... [-p NAME]... [-m MILLIONS] [-t SECONDS]\n"
+	    "usage: protocol|jobs|history [-qS] [-b NAME=NUMBER]... [-p NAME]... [-m MILLIONS] [-t SECONDS]\n"
 	    "-b sets a number, -p removes a protection, -S counts symmetric states once, -m limits the states, -t the "
 	    "time,\n"
 	    "-q prints no trace. Exit: 0 nothing found, 1 an invariant is violated, 2 not all visited, 3 a state is "
