@@ -26,6 +26,7 @@ static const struct reason_row {
 	{ "QueuePaused", "the queue is paused", NULL },
 	{ "StoreDown", "the file store is down", NULL },
 	{ "Throttled", "old results are being removed", NULL },
+	{ "HistoryBehind", "the store is recording old results", NULL },
 	{ "JobLimit", "the job is at its limit", NULL },
 	{ "ClassUnknown", "requirements are missing", NULL },
 	{ "ClassInvalid", "requirements are invalid", NULL },

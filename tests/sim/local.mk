@@ -87,6 +87,7 @@ endif
 	%D%/starvation.c %D%/starvation.h \
 	%D%/story.c %D%/story.h \
 	%D%/story_after.c \
+	%D%/story_archive.c \
 	%D%/story_bridge.c \
 	%D%/story_budget.c \
 	%D%/story_faults.c \

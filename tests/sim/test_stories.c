@@ -28,6 +28,7 @@ Suite *story_pinned(void);
 Suite *story_history(void);
 Suite *story_retention(void);
 Suite *story_budget(void);
+Suite *story_archive(void);
 Suite *story_flood(void);
 Suite *story_restore(void);
 Suite *story_retry(void);
@@ -77,6 +78,7 @@ main(void)
 	srunner_add_suite(runner, story_retention());
 	srunner_add_suite(runner, story_budget());
 	srunner_add_suite(runner, story_flood());
+	srunner_add_suite(runner, story_archive());
 	srunner_add_suite(runner, story_restore());
 	srunner_add_suite(runner, story_retry());
 	srunner_add_suite(runner, story_service());

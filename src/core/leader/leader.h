@@ -11,6 +11,7 @@
 
 #include "core/leader/admit.h"
 #include "core/leader/alias.h"
+#include "core/leader/archive.h"
 #include "core/leader/assign.h"
 #include "core/leader/back_pressure.h"
 #include "core/leader/candidate_record.h"
@@ -66,6 +67,7 @@ struct rules {
 
 struct queue_rules {
 	struct alias_queue alias;
+	struct archive_queue archive;
 	struct create_task_queue create_task;
 	struct memory_budget_queue memory_budget;
 	struct back_pressure_queue back_pressure;

@@ -110,8 +110,9 @@ struct result_set {
 	} oldest;         /* no ordinary result is older; zeros = unknown */
 	int64_t swept_ms; /* when the last sweep ended */
 	int64_t not_before_ms;
-	int counted;       /* the member "count" when the results of the queue were last counted */
-	int futile_sweeps; /* consecutive sweeps that have removed nothing */
+	int counted;         /* the member "count" when the results of the queue were last counted */
+	int requested_count; /* the same when the store was last asked for a pass */
+	int futile_sweeps;   /* consecutive sweeps that have removed nothing */
 	bool active; /* a write of done/<seg> or a sweep is in progress; the following members describe a removal */
 	enum removal_cause cause;
 	struct sweep *sweep;

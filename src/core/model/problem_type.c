@@ -29,6 +29,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "schedule", "A run of ", " failed", SEEN_BY_CLIENTS },
 	[PROBLEM_RESULTS_REMOVED] = { "ResultsRemoved", "warning", "queue", "Queue ",
 	    " has lost results of unfinished work", SEEN_BY_ALL },
+	[PROBLEM_HISTORY_INCOMPLETE] = { "HistoryIncomplete", "warning", "queue", "The history of queue ",
+	    " has lost records", SEEN_BY_ALL },
 	[PROBLEM_QUEUE_FULL] = { "QueueFull", "warning", "queue", "Queue ", " is full", SEEN_BY_ALL },
 	[PROBLEM_STORE_LIMIT] = { "StoreLimit", "warning", "queue", "The file store is full for queue ", "",
 	    SEEN_BY_CLIENTS },

@@ -33,6 +33,9 @@ static const struct {
 	[REASON_STORE_DOWN] = { "StoreDown", "start zkq-store, which has its files; see zkq doctor" },
 	[REASON_THROTTLED] = { "Throttled",
 	    "no action needed: back pressure holds the queue until the leader has removed old results from ZooKeeper" },
+	[REASON_HISTORY_BEHIND] = { "HistoryBehind",
+	    "zkq-store must add results to the history, so that they can leave ZooKeeper; the queue continues after 20 "
+	    "seconds without progress" },
 	[REASON_JOB_LIMIT] = { "JobLimit",
 	    "another task of its job must end; or raise the limit: zkq update -j N JOB" },
 	[REASON_CLASS_UNKNOWN] = { "ClassUnknown",

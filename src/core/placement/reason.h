@@ -22,16 +22,17 @@ enum reason {
 	REASON_INPUT,       /* waiting for the delay after a failed download */
 	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
-	REASON_STORE_DOWN,    /* its input is in the store, of which no instance is announced */
-	REASON_THROTTLED,     /* its queue is under back pressure, until the leader has removed old results */
-	REASON_JOB_LIMIT,     /* the job has reached its limit of running members */
-	REASON_CLASS_UNKNOWN, /* the znode of the task's class does not exist */
-	REASON_CLASS_INVALID, /* the class is unreadable, or does not match its hash */
-	REASON_NO_WORKER,     /* no registered worker serves the queue */
-	REASON_NO_MATCH,      /* no worker of the queue meets the task's requirements */
-	REASON_DRAINING,      /* all matching workers are draining */
-	REASON_UNHEALTHY,     /* the matching workers are unhealthy */
-	REASON_LIMIT,         /* the limit of the queue, or a named limit, is reached */
+	REASON_STORE_DOWN,     /* its input is in the store, of which no instance is announced */
+	REASON_THROTTLED,      /* its queue is under back pressure, until the leader has removed old results */
+	REASON_HISTORY_BEHIND, /* likewise, but the removal waits until the store has recorded these results */
+	REASON_JOB_LIMIT,      /* the job has reached its limit of running members */
+	REASON_CLASS_UNKNOWN,  /* the znode of the task's class does not exist */
+	REASON_CLASS_INVALID,  /* the class is unreadable, or does not match its hash */
+	REASON_NO_WORKER,      /* no registered worker serves the queue */
+	REASON_NO_MATCH,       /* no worker of the queue meets the task's requirements */
+	REASON_DRAINING,       /* all matching workers are draining */
+	REASON_UNHEALTHY,      /* the matching workers are unhealthy */
+	REASON_LIMIT,          /* the limit of the queue, or a named limit, is reached */
 	/* The task is suspected of crashing its worker, so it needs an idle worker, and there is none. */
 	REASON_NO_IDLE_WORKER,
 	REASON_FAILING,     /* slots are free only on workers where its job or command keeps failing */
