@@ -159,6 +159,10 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Bytes of files that were received or sent." },
 	[METRIC_STORE_DAMAGED] = { "zkq_store_damaged_pieces_total", METRIC_COUNTER, OF_STORE, { 0 },
 	    "Stored pieces of input that no longer matched their checksum." },
+	[METRIC_STORE_HISTORY_RECORDS] = { "zkq_store_history_records_total", METRIC_COUNTER, OF_STORE, { 0 },
+	    "Records of results that this instance has added to the histories of the queues." },
+	[METRIC_STORE_HISTORY_FAILURES] = { "zkq_store_history_failures_total", METRIC_COUNTER, OF_STORE, { 0 },
+	    "Attempts to add results to a history that have failed. The log has the cause." },
 };
 
 const char *

@@ -41,6 +41,8 @@ struct backend {
 	enum backend_status (*put)(const char *name, const void *data, size_t len);
 	/* Like put(), but returns BACKEND_MISSING if data does not have this checksum in hexadecimal. May be NULL. */
 	enum backend_status (*put_verified)(const char *name, const void *data, size_t len, const char *sha256);
+	/* Like put(), but may use the space that free_bytes() keeps in reserve. May be NULL. */
+	enum backend_status (*put_in_reserve)(const char *name, const void *data, size_t len);
 	/* Reads exactly len bytes. A range beyond the end of the object is BACKEND_FAILED. */
 	enum backend_status (*read)(const char *name, uint64_t offset, void *data, size_t len);
 	enum backend_status (*stat)(const char *name, struct object_info *info);

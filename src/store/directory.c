@@ -190,10 +190,10 @@ publish_file(const char *scratch, const char *name)
 	return false;
 }
 
+/* room is the number of bytes that may be written, or -1 for no limit. */
 static enum backend_status
-put_verified(const char *name, const void *data, size_t len, const char *sha256)
+put_file(const char *name, const void *data, size_t len, const char *sha256, int64_t room)
 {
-	const int64_t room = count_free_bytes();
 	enum backend_status status = BACKEND_OK;
 	char scratch[OBJECT_NAME_SIZE];
 
@@ -216,6 +216,18 @@ put_verified(const char *name, const void *data, size_t len, const char *sha256)
 	if ((status == BACKEND_OK || status == BACKEND_EXISTS) && !sync_path(name))
 		return fail_with_errno("write to");
 	return status;
+}
+
+static enum backend_status
+put_verified(const char *name, const void *data, size_t len, const char *sha256)
+{
+	return put_file(name, data, len, sha256, count_free_bytes());
+}
+
+static enum backend_status
+put_in_reserve(const char *name, const void *data, size_t len)
+{
+	return put_file(name, data, len, NULL, -1);
 }
 
 static enum backend_status
@@ -364,6 +376,7 @@ backend_open_directory(const char *path)
 		.read_size = READ_SIZE,
 		.put = put_object,
 		.put_verified = put_verified,
+		.put_in_reserve = put_in_reserve,
 		.read = read_object,
 		.stat = stat_object,
 		.touch = touch_object,

@@ -13,6 +13,7 @@
 extern struct health_counters {
 	uint64_t received_bytes, sent_bytes;
 	uint64_t damaged_pieces;
+	uint64_t history_records, history_failures;
 } health_counters;
 
 /* Starts the probes. session is borrowed. Returns false with errno on failure. */

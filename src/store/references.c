@@ -308,6 +308,7 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 	const bool has_space = store_record_space(keys, current);
 	const bool was_deleted = retired->rc == RC_OK || retired->rc == RC_NOAUTH; /* only the admin may read it */
 
+	references->keep_history.state = KEEP_HISTORY_NONE;
 	/* A queue that is merely absent may be about to be restored from an export. */
 	references->keep_ms = 0;
 	if (was_deleted && (config->rc == RC_NONODE || (has_space && strcmp(current, space) != 0)))
@@ -316,6 +317,7 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		return call_fail(call, ZKQ_EINVAL,
 		    "no valid queue owns these files; remove them by hand if they are obsolete");
 	references->keep_ms = config->record.queue.retain_age_ms;
+	references->keep_history = config->record.queue.keep_history;
 	references->has_queue = true;
 	references->schedules = json_object();
 	references->tasks = json_object();

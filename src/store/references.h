@@ -31,6 +31,7 @@ struct references {
 	struct name_set live, ended;              /* the tokens of the tasks, and of the results */
 	json_t *schedules, *tasks;                /* by name or id: the inputs that each needs, as from inputs_find() */
 	int64_t keep_ms;                          /* the queue's time for keeping results */
+	struct keep_history keep_history;         /* KEEP_HISTORY_NONE if the queue has been deleted */
 	bool has_queue;                           /* false if the queue has been deleted */
 	struct name_set given_tokens, given_jobs; /* the given tasks, and the jobs of the given members */
 };

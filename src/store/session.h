@@ -62,6 +62,8 @@ bool session_check_token(const struct session *session, const char *token, struc
 json_t *session_list_spaces(const struct session *session);
 /* Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. */
 bool session_owns_backend(const struct session *session);
+/* Returns the id of the backend, once the session is ready. */
+const char *session_backend_id(const struct session *session);
 /* Returns the name of the instance's znode below store/. */
 const char *session_name(const struct session *session);
 /* Returns the announced HOST:PORT, once the session is ready. */

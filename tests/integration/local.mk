@@ -91,6 +91,7 @@ EXTRA_DIST += \
 	%D%/harness/diskimage.py \
 	%D%/harness/heartbeats.py \
 	%D%/harness/hide_files.c \
+	%D%/harness/historyfiles.py \
 	%D%/harness/httpclient.py \
 	%D%/harness/inbox.py \
 	%D%/harness/leakcheck.py \
@@ -182,6 +183,7 @@ EXTRA_DIST += \
 	%D%/selftest/test_servers.py \
 	%D%/store/__init__.py \
 	%D%/store/test_access.py \
+	%D%/store/test_archiver.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
 	%D%/store/test_input.py \

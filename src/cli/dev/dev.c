@@ -41,11 +41,12 @@
  * ends a hang. The JVM needs about two seconds of CPU time, which a busy machine spreads over a minute.
  */
 #define READY_MS (5 * 60 * 1000)
-#define NOTICE_MS 15000  /* after which a terminal shows what is being waited for */
-#define QUERY_MAX_S 16   /* the longest timeout of a query, during which signals wait */
-#define CREATE_TREE_S 60 /* likewise for creating the tree */
-#define PORT_TRIES 3     /* another process may take the free port before ZooKeeper binds it */
-#define SESSION "2s"     /* short, so that the user soon sees the effect of killing a daemon */
+#define NOTICE_MS 15000                  /* after which a terminal shows what is being waited for */
+#define KEEP_HISTORY_S (400 * 24 * 3600) /* as in the instructions for an installation */
+#define QUERY_MAX_S 16                   /* the longest timeout of a query, during which signals wait */
+#define CREATE_TREE_S 60                 /* likewise for creating the tree */
+#define PORT_TRIES 3                     /* another process may take the free port before ZooKeeper binds it */
+#define SESSION "2s"                     /* short, so that the user soon sees the effect of killing a daemon */
 #define LOST_AFTER "2s"
 #define IGNORED '-' /* replaces the first letter in the name of a ZooKeeper that failed to start */
 #define TICK_MS 200 /* a session lasts 2 to 20 ticks */
@@ -629,6 +630,18 @@ is_ready(void)
 	return up >= worker_count;
 }
 
+/* Gives the default queue a history, if there is a store. Returns false until the leader has created the queue. */
+static bool
+enable_history(void)
+{
+	if (!dev.store || dispatcher_count == 0)
+		return true;
+	json_t *request = json_pack("{ss si si}", "queue", "default", "keep_history_seconds", KEEP_HISTORY_S,
+	    "timeout_seconds", QUERY_MAX_S);
+
+	return cli_try("queue.set", request, NULL, NULL, NULL) == ZKQ_OK;
+}
+
 static int
 wait_until_ready(void)
 {
@@ -640,7 +653,7 @@ wait_until_ready(void)
 		ended = find_ended();
 		if (ended || dev.signal || !keep_waiting(&step))
 			break;
-		ready = is_store_ready() && export_console_link() && is_ready();
+		ready = is_store_ready() && export_console_link() && is_ready() && enable_history();
 		if (ready)
 			break;
 		stop_requested(50);

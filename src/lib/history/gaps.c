@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * gaps.c: combines the leader's note of removed results with the store's note of deleted records.
+ */
+#include "config.h"
+
+#include "lib/history/gaps.h"
+
+#include <stdlib.h>
+
+#include "lib/handle/error.h"
+#include "lib/handle/requests.h"
+
+const char *
+missing_cause_word(enum missing_cause cause)
+{
+	static const char *const words[] = {
+		[MISSING_UNRECORDED] = "unrecorded",
+		[MISSING_LOST] = "lost",
+		[MISSING_DELETED] = "deleted",
+	};
+
+	return words[cause];
+}
+
+static int
+compare_periods(const void *a, const void *b)
+{
+	const struct missing_period *one = a, *other = b;
+
+	if (one->from_ms != other->from_ms)
+		return one->from_ms < other->from_ms ? -1 : 1;
+	return (int)one->cause - (int)other->cause;
+}
+
+int
+history_read_gaps(struct zkq_call *call, const char *queue, const struct missing_period **periods, int *count)
+{
+	const struct zk_reply *settings = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
+	const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, queue), REC_BYTES);
+	const struct zk_reply *note = call_get(call, node_of_queue(NODE_CURSORS, queue), REC_GAPS);
+	const struct zk_reply *store = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_STORE);
+	struct missing_period *list = arena_alloc(&call->arena, (HISTORY_GAPS_MAX + 1) * sizeof *list);
+	const int error = call_await_optional(call, done);
+
+	*periods = list;
+	*count = 0;
+	if (error != ZKQ_OK)
+		return error;
+	if (settings->rc != RC_OK)
+		return settings->rc == RC_NONODE ? ZKQ_ENOQUEUE : error_of_rc(settings->rc);
+
+	if (has_record(settings) && queue_has_history(&settings->record.queue) && has_record(note) &&
+	    note->stat.length > 0) {
+		for (int i = 0; i < note->record.gaps.count; i++) {
+			const struct history_gap gap = note->record.gaps.list[i];
+
+			list[(*count)++] = (struct missing_period){ gap.from_ms, gap.until_ms,
+				gap.lost ? MISSING_LOST : MISSING_UNRECORDED };
+		}
+	} else if (done->stat.length > 0) {
+		/* Every removal writes done, so the removed results have ended before that. */
+		list[(*count)++] = (struct missing_period){ 0, done->stat.mtime_ms, MISSING_UNRECORDED };
+	}
+	if (has_record(store) && store->record.store.history_since_ms)
+		list[(*count)++] = (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED };
+	qsort(list, (size_t)*count, sizeof *list, compare_periods);
+	return ZKQ_OK;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * history_expiry.h: deletes the old files of a queue's history. The functions block, and do not log.
+ *
+ * Deletion takes two steps, so that the cleanup can publish in between which records are about to be lost.
+ */
+#pragma once
+
+#include "core/model/record.h"
+#include "store/backend.h"
+
+#define HISTORY_EXPIRY_DIRECTORY "expiry/" /* in a space; its objects record since when a setting has applied */
+
+struct history_expiry {
+	/* Set by the caller: */
+	const char *space;
+	struct keep_history setting; /* KEEP_HISTORY_NONE for a deleted queue */
+
+	/* From history_expiry_plan(): the modification time of the newest file that has expired; 0 = there is none. */
+	int64_t until_s;
+};
+
+/* Finds the files that have expired. There are none until the cleanups have found the same setting for a day. */
+enum backend_status history_expiry_plan(struct history_expiry *expiry);
+/* Deletes these files. */
+enum backend_status history_expiry_delete(const struct history_expiry *expiry);

@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads the files of a queue's history without zkq, and takes the leader's part in the handshake."""
+import gzip
+import json
+
+DEADLINE_S = 120
+
+
+def names(objects, queue="default"):
+    """Returns the files of the history in a backend of harness.backends."""
+    return [name for name in objects.names() if name.startswith(queue + ".") and "/history/" in name]
+
+
+def lines(objects, queue="default", labels=False):
+    """Returns the decoded records of all files, or the labels."""
+    chosen = [name for name in names(objects, queue) if ("/retried." in name) == labels]
+    return [json.loads(line) for name in chosen for line in gzip.decompress(objects.read(name)).split(b"\n")[:-1]]
+
+
+def ids(objects, queue="default"):
+    """Returns the id of each record, sorted. A task with two records appears twice."""
+    return sorted(record["id"] for record in lines(objects, queue))
+
+
+def mark(cluster, queue="default"):
+    """Returns the store's mark, or None."""
+    return (cluster.record("%s/queues/%s/storekeys" % (cluster.root, queue)) or {}).get("archived")
+
+
+def request_pass(cluster, queue="default"):
+    """Asks the stores for a pass. Returns the mark that it will publish."""
+    path = "%s/queues/%s/done" % (cluster.root, queue)
+    return cluster.client.set(path, cluster.client.get(path)[0] or b"").mzxid
+
+
+def run_pass(cluster, queue="default"):
+    """Returns when all results that exist now have records."""
+    zxid = request_pass(cluster, queue)
+    cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
+
+
+def gaps(cluster, queue="default"):
+    """Returns the leader's note of the gaps."""
+    return (cluster.record("%s/queues/%s/cursors" % (cluster.root, queue)) or {}).get("history_gaps", [])
