@@ -56,6 +56,7 @@ EXTRA_DIST += \
 	%D%/faults/RESULTS.md \
 	%D%/faults/__init__.py \
 	%D%/faults/arena.py \
+	%D%/faults/historycheck.py \
 	%D%/faults/jobcheck.py \
 	%D%/faults/kinds.py \
 	%D%/faults/restore.py \
@@ -208,6 +209,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
+	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \

@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What happens to the recording of a history while a store, a leader or a client is of 1.0.0."""
+import json
+import unittest
+
+from harness import backends, historyfiles
+from harness.storeclient import Client
+from harness.stories import QUEUE
+from versions import mixed
+from versions.mixed import DEADLINE_S, NEW, OLD
+from versions.test_features import list_findings
+
+# Results expire within seconds, which no command would accept.
+SETTINGS = json.dumps({"v": 1, "retain_age": 1, "keep_history": 400 * 86400}).encode()
+
+
+def start(cluster, leader_version, store_version):
+    """Returns the store, and a client of each version."""
+    cluster.version = leader_version
+    cluster.dispatcher("d1")
+    cluster.worker("w1")
+    cluster.ready(1)
+    cluster.version = store_version
+    store = cluster.store()
+    return store, mixed.Client(cluster, "new", NEW, False), mixed.Client(cluster, "old", OLD, False)
+
+
+def run_until_removed(cluster, client):
+    task = client.submit("true")
+    cluster.wait(lambda: not cluster.live() and not cluster.ended(), DEADLINE_S, "the result is removed")
+    return task
+
+
+class HistoryWrite(unittest.TestCase):
+    def test_old_store(self):
+        with mixed.Cluster(NEW) as cluster:
+            store, new, _ = start(cluster, NEW, OLD)
+            cluster.client.set(QUEUE, SETTINGS)
+            self.assertIn("HistoryOldStore", list_findings(new))
+            run_until_removed(cluster, new)
+            self.assertEqual(historyfiles.names(cluster.objects), [])
+            self.assertEqual(len(historyfiles.gaps(cluster)), 1)
+
+            store.terminate()
+            cluster.version = NEW
+            store = cluster.store("upgraded")
+            historyfiles.run_pass(cluster)
+            self.assertNotIn("HistoryOldStore", list_findings(new))
+            task = run_until_removed(cluster, new)
+
+            # After a downgrade, the files and the mark stay, also when the store rewrites its record.
+            store.terminate()
+            mark, size = historyfiles.mark(cluster), cluster.record(QUEUE + "/storekeys")["bytes"]
+            cluster.version = OLD
+            store = cluster.store("downgraded")
+            cluster.wait(lambda: "cleanup: finished" in store.log(), DEADLINE_S, "a cleanup")
+            self.assertEqual(Client(cluster, store).put(b"piece"), 200)
+            cluster.wait(lambda: cluster.record(QUEUE + "/storekeys")["bytes"] > size, DEADLINE_S, "its write")
+            self.assertEqual((historyfiles.mark(cluster), historyfiles.ids(cluster.objects)), (mark, [task]))
+
+    def test_old_leader(self):
+        """It keeps the note of the gaps, its removals cause passes, and it can delete the queue."""
+        with mixed.Cluster(NEW) as cluster:
+            _, new, old = start(cluster, NEW, NEW)
+            cluster.client.set(QUEUE, SETTINGS)
+            note = cluster.wait(lambda: cluster.client.get(QUEUE + "/cursors")[0], DEADLINE_S, "the note")
+            cluster.version = OLD
+            cluster.dispatcher("d2")
+            cluster.wait(lambda: len(cluster.candidates()) == 2, DEADLINE_S, "the standby is there")
+            self.assertIn("HistoryOldDispatcher", list_findings(new))
+            cluster.leader().terminate()
+
+            # A failure stays when its segment is swept.
+            failed = old.submit("false")
+            cluster.wait(lambda: historyfiles.ids(cluster.objects) == [failed], DEADLINE_S, "the record")
+            self.assertEqual(cluster.client.get(QUEUE + "/cursors")[0], note)
+            old.zkq("admin", "fsck")
+            old.zkq("queue", "remove", "--force", "default")
+
+    def test_old_client(self):
+        """It keeps the setting, and the marks that its import and its reset-store leave are not believed."""
+        with mixed.Cluster(NEW) as cluster:
+            store, new, old = start(cluster, NEW, NEW)
+            new.zkq("queue", "set", "default", "--keep-history=400d")
+            old.zkq("queue", "set", "default", "--weight=2")
+            tasks = [old.submit("--wait", "true")]
+            historyfiles.run_pass(cluster)
+            note = cluster.wait(lambda: cluster.client.get(QUEUE + "/cursors")[0], DEADLINE_S, "the note")
+            store.terminate()
+
+            old.zkq("admin", "reset-store")
+            cluster.objects = backends.Directory(cluster.folder + "/empty")
+            store = cluster.store("s2")
+            cluster.wait(lambda: historyfiles.ids(cluster.objects) == tasks, DEADLINE_S, "the new store records")
+            self.assertIn("history_since", cluster.record(QUEUE + "/storekeys"))
+            store.terminate()
+
+            tasks.append(old.submit("--wait", "true"))
+            old.zkq("admin", "export", "--file=export")
+            old.zkq("admin", "import", "--file=export", "--root=/copy")
+            self.assertEqual(cluster.client.get("/copy/queues/default/cursors")[0], note)
+            # The old ensemble may have been far ahead of the new one.
+            path = "/copy/queues/default/storekeys"
+            cluster.client.set(path, json.dumps({**cluster.record(path), "archived": 1 << 60}).encode())
+            cluster.root = "/copy"
+            cluster.store("s3")
+            cluster.wait(lambda: historyfiles.ids(cluster.objects) == sorted(tasks), DEADLINE_S, "the copy is recorded")
