@@ -364,6 +364,7 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 	const bool has_space = store_record_space(keys, current);
 	const bool was_deleted = retired->rc == RC_OK || retired->rc == RC_NOAUTH; /* only the admin may read it */
 
+	references->keep_history.state = KEEP_HISTORY_NONE;
 	/* A queue that is merely absent may be about to be restored from an export. */
 	references->keep_ms = 0;
 	if (was_deleted && (config->rc == RC_NONODE || (has_space && strcmp(current, space) != 0)))

@@ -56,6 +56,7 @@ EXTRA_DIST += \
 	%D%/faults/RESULTS.md \
 	%D%/faults/__init__.py \
 	%D%/faults/arena.py \
+	%D%/faults/historycheck.py \
 	%D%/faults/jobcheck.py \
 	%D%/faults/kinds.py \
 	%D%/faults/restore.py \
@@ -91,6 +92,7 @@ EXTRA_DIST += \
 	%D%/harness/diskimage.py \
 	%D%/harness/heartbeats.py \
 	%D%/harness/hide_files.c \
+	%D%/harness/historyfiles.py \
 	%D%/harness/httpclient.py \
 	%D%/harness/inbox.py \
 	%D%/harness/leakcheck.py \
@@ -182,6 +184,7 @@ EXTRA_DIST += \
 	%D%/selftest/test_servers.py \
 	%D%/store/__init__.py \
 	%D%/store/test_access.py \
+	%D%/store/test_archiver.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
 	%D%/store/test_history_files.py \
@@ -208,6 +211,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
+	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \
