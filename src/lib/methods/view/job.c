@@ -518,7 +518,7 @@ describe_members(struct job_view *view, const json_t *task)
 		put_states(view, stage);
 	}
 
-	error = history_read(view->call, REC_RESULT, on_sample, view);
+	error = history_read_results(view->call, REC_RESULT, on_sample, view);
 	if (view->sample_count)
 		qsort(view->samples, (size_t)view->sample_count, sizeof *view->samples, compare_samples);
 	EACH_ITEM (stage, view->stages) {
