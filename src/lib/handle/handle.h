@@ -105,9 +105,11 @@ struct zkq {
 	struct idle_connection *pool; /* pool.c; the oldest first */
 
 	/* store_client and its users: */
-	struct store_client *last_store;     /* a copy of the client that has last found the store, or NULL */
-	struct json_t *manifests;            /* methods/output/files.c: recent root pieces by task and name, or NULL */
-	size_t manifest_bytes;               /* their memory */
+	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
+	struct json_t *manifests;        /* methods/output/files.c: recent root pieces by task and name, or NULL */
+	size_t manifest_bytes;           /* their memory */
+	struct json_t *watched_records;  /* the cache of reader/history.c for cluster.watch, or NULL */
+	size_t watched_record_bytes;
 	struct json_t *uploads;              /* for each recent input, when its upload began; or NULL */
 	struct upload_turn *upload_turns;    /* client.c: the large uploads that are running or waiting, in order */
 	struct overlapped_piece *overlapped; /* overlap.c; the oldest first */

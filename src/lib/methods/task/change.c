@@ -118,6 +118,12 @@ describe_verdict(const struct change *change, const struct target *target, struc
 	return item;
 }
 
+static bool
+may_have_record(const struct selected *selected)
+{
+	return selected->valid || strpbrk(selected->text, MEMBER_SEPARATORS);
+}
+
 void
 change_finish(struct change *change, struct target *target, struct task_verdict verdict)
 {
@@ -134,7 +140,7 @@ change_finish(struct change *change, struct target *target, struct task_verdict 
 	target->stage = STAGE_FINISHED;
 	change->unfinished--;
 	call_progress(change->call);
-	if (item && verdict.error == ZKQ_ENOENT)
+	if (item && verdict.error == ZKQ_ENOENT && may_have_record(target->selected))
 		add_value(change->missing, item);
 	else if (item)
 		call_emit(change->call, item);

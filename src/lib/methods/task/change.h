@@ -111,8 +111,8 @@ struct task_verdict {
 /* Emits the item of the target, unless it has one already. Does not block. */
 void change_finish(struct change *change, struct target *target, struct task_verdict verdict);
 /*
- * Emits the items of the targets without a task. They come last, because their messages may need the store, for which
- * the other tasks must not wait. Blocks.
+ * Emits the items of the targets without a task. Their messages may need the store, so they are held back until the
+ * requests for the other tasks have been written. Blocks.
  */
 void change_emit_missing(struct change *change);
 /* Like change_finish(), but only moves the target to STAGE_ANSWERED if its job or members may keep it waiting. */

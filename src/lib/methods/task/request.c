@@ -347,6 +347,8 @@ send_requests(struct change *change, int dispatchers)
 	call->grace_ms = 0;
 	if (call->writes == WRITES_PENDING)
 		call->writes = WRITES_ANSWERED; /* the items report unknown outcomes */
+	if (error == ZKQ_OK)
+		change_emit_missing(change);
 	if (dispatchers == 0 && change->timeout_ms != NEVER && change->timeout_ms > NO_DISPATCHER_TIMEOUT_MS)
 		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
 	call_set_timeout(call, change->timeout_ms);
