@@ -15,6 +15,7 @@ import threading
 import time
 
 import arrays
+import history
 import large
 import realwork
 import timings
@@ -388,6 +389,7 @@ PARTS = {
     "width": width,
     "wide": wide.wide,
     "realwork": realwork.realwork,
+    "history": history.history,
     "array": arrays.array,
     "million": arrays.million,
     "console": timings.console,
