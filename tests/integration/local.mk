@@ -101,6 +101,7 @@ EXTRA_DIST += \
 	%D%/harness/oldkernel.py \
 	%D%/harness/pinned.py \
 	%D%/harness/placementcheck.py \
+	%D%/harness/plantedhistory.py \
 	%D%/harness/proxy.py \
 	%D%/harness/randomized.py \
 	%D%/harness/recipes.py \
@@ -184,6 +185,7 @@ EXTRA_DIST += \
 	%D%/store/test_access.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
+	%D%/store/test_history_read.py \
 	%D%/store/test_input.py \
 	%D%/store/test_large.py \
 	%D%/store/test_output.py \
@@ -206,6 +208,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
+	%D%/versions/test_history_read.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \

@@ -6,7 +6,7 @@ import unittest
 
 from console.pages import office_views, open_console
 from console.test_actions import act
-from harness import democlusters, stories
+from harness import democlusters, plantedhistory, stories
 from harness.browser import Keys
 from harness.democlusters import DAY, iso
 from harness.workday import Workday
@@ -110,6 +110,19 @@ class Output(unittest.TestCase):
 
 
 class History(unittest.TestCase):
+    def test_records(self):
+        with open_console(democlusters.start_empty, "--allow-actions") as (cluster, _, page):
+            task = "default.900.aaaaaaaaaaaa"
+            cluster.store()
+            cluster.zkq("queue", "set", "default", "--keep-history=400d")
+            line = plantedhistory.make_line(task, "2026-03-01", state="failed", exit=3, name="old", command="old.sh")
+            plantedhistory.plant(cluster, "900/2026-03-01.0", line)
+            page.visit("/jobs", "No jobs or tasks found.")
+            page.click(".spread input[type=checkbox]")
+            page.wait(lambda: page.run(LISTED_IDS) == [task], "the record is listed")
+            page.visit("/task/" + task, "the history of its queue", "old.sh")
+            self.assertNotIn("zkq retry", page.text())
+
     def test_time_range(self):
         def wait_for_runs(runs):
             expected = [run.id for run in reversed(runs)]

@@ -28,23 +28,24 @@ class Options(ctypes.Structure):
     _fields_ = (
         [(name, ctypes.c_char_p) for name in ("hosts", "root", "auth", "auth_file", "config", "by")]
         + [(name, ctypes.c_int) for name in ("session_timeout_ms", "timeout_ms", "flags")]
-        + [("rest", ctypes.c_void_p * 9)]
+        + [("unused", ctypes.c_void_p * 4), ("url", ctypes.c_char_p), ("rest", ctypes.c_void_p * 4)]
     )
 
 
 class Client:
     """One handle. It adds the methods that have succeeded to test.called, and invalid objects to test.problems."""
 
-    def __init__(self, test, cluster, root, auth=""):
+    def __init__(self, test, cluster, root, auth="", url=None):
         self.test, self.handle = test, ctypes.c_void_p()
         self.library = ctypes.CDLL(library_path())
         options = Options(
-            cluster.environment["ZKQ_ZK"].encode(),
+            None if url else cluster.environment["ZKQ_ZK"].encode(),
             root.encode(),
             auth.encode(),
             config=b"/dev/null",
             by=b"anna@desk",
             timeout_ms=60000,
+            url=url and url.encode(),
         )
         test.assertEqual(self.library.zkq_open(ctypes.byref(options), ctypes.byref(self.handle)), 0)
 

@@ -1,0 +1,320 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests how clients read the history. The tests remove results themselves, so that they need not wait for retention."""
+import contextlib
+import functools
+import gzip
+import json
+import os
+import socket
+import subprocess
+import sys
+import unittest
+import unittest.mock
+
+from harness import historyfiles, libclient, manpages, plantedhistory, storeclient, userdir
+from harness.httpclient import Events, Web
+from harness.plantedhistory import make_line
+from harness.stories import Cluster, schema
+
+DEADLINE_S = historyfiles.DEADLINE_S
+SECRET = "s3cr3t-of-the-definition"
+PIPELINE = {
+    "env": {"TOKEN": SECRET},
+    "stages": {
+        "make": {"items": ["a", "b"], "shell": "echo {} | tee {}", "return": "{}"},
+        "check": {"receive": "make", "shell": "cat a b; test -e FLAG", "retries": 0},
+        "last": {"after": "check", "shell": "echo end | tee end", "return": "end"},
+    },
+}
+# The members of a request without which a changing method refuses it.
+ARGUMENTS = {"task.migrate": {"to": "w1"}, "task.signal": {"signal": "HUP"}, "task.update": {"priority": 1}}
+
+
+def list_parameters(method):
+    return schema.OPERATIONS[method]["requestBody"]["content"]["application/json"]["schema"].get("properties", {})
+
+
+def list_methods(changing):
+    """Returns the methods that take the id of a task. store.prune is the one change that accepts a record."""
+    return [
+        method
+        for method, operation in schema.OPERATIONS.items()
+        if {"id", "ids"} & set(list_parameters(method))
+        and (operation.get("tags") == ["Changing tasks"]) == changing
+        and method != "store.prune"
+    ]
+
+
+def comparable(value):
+    """Returns a reply without the members in which a record differs from its result."""
+    if isinstance(value, list):
+        return list(map(comparable, value))
+    if not isinstance(value, dict):
+        return value
+    omitted = {"time", "from_history", "paths"} | ({"task"} if "state" in value else set())
+    return {key: comparable(member) for key, member in value.items() if key not in omitted}
+
+
+class Case(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        self.stack = contextlib.ExitStack()
+        self.addCleanup(self.stack.close)
+        self.cluster = self.stack.enter_context(Cluster())
+        self.dispatcher = self.cluster.dispatcher("d1")
+        self.worker = self.cluster.worker("w1", 4)
+        self.store = self.cluster.ready(1).store(twin=False)
+        self.client = userdir.Client(self.cluster, "desk")
+        self.zkq = self.client.zkq
+        self.zkq("queue", "set", "default", "--keep-history=400d")
+        self.name_file = functools.partial(plantedhistory.name_file, self.cluster)
+        self.plant = functools.partial(plantedhistory.plant, self.cluster)
+
+    def list_ids(self, *options):
+        return self.zkq("status", "--history", "--no-header", "--output=id", *options).stdout.split()
+
+    def find_error(self, task):
+        done = self.zkq("show", "--json", task, code=None)
+        return json.loads(done.stdout)["items"][0]["error"]["code"], done.returncode
+
+
+class RealRecords(Case):
+    def run_work(self):
+        """Returns the texts that name tasks, jobs and members of every kind."""
+        flag = self.client.path("flag")
+        self.client.write("p.yaml", json.dumps(PIPELINE).replace("FLAG", flag))
+        self.client.write("items", "x\ny\n")
+        self.done = self.client.submit("--return=out", "--shell", "echo hello | tee out $ZKQ_RESULT_FILE")
+        self.failed = self.client.submit(
+            "--env=TOKEN=" + SECRET, "--retries=1", "--retry-delay=0", "--return=out", "--shell", "date >out; ls none"
+        )
+        self.array = self.client.submit("--each=items", "--retries=0", "--env=TOKEN=" + SECRET, "test", "{}", "=", "x")
+        self.pipeline = self.client.submit("p.yaml")
+        self.zkq("wait", self.done, self.failed, self.array, self.pipeline, code=None)
+        self.client.write("flag", "")
+        self.retry = self.zkq("retry", self.pipeline).stdout.strip()
+        again = self.zkq("retry", self.failed).stdout.strip()
+        self.zkq("wait", self.retry, again, code=None)
+        members = self.zkq("status", "--all", "--members", "--no-header", "--output=id").stdout.split()
+        jobs = [self.array, self.pipeline, self.retry]
+        return [*members, *jobs, *(job + "[*]" for job in jobs), self.retry + "/make[1]", self.pipeline + "/check"]
+
+    def remove_results(self):
+        """Does what retention would do, after the store has recorded the results."""
+        historyfiles.run_pass(self.cluster)
+        done = self.cluster.root + "/queues/default/done/"
+        for segment in self.cluster.children(done[:-1]):
+            for _ in range(2):
+                self.cluster.client.set(done + segment, self.cluster.client.get(done + segment)[0] or b"")
+            for name in self.cluster.children(done + segment):
+                self.cluster.client.delete("%s%s/%s" % (done, segment, name))
+
+    def connect(self):
+        """Returns a handle for ZooKeeper, and one for a URL."""
+        web = Web(self.cluster, "--allow-actions")
+        return [
+            self.stack.enter_context(libclient.Client(self, self.cluster, self.cluster.root, url=url))
+            for url in (None, "%s/#key=%s" % (web.url, web.link_key))
+        ]
+
+    def read_all(self, handles, texts):
+        replies = {}
+        for way, call in enumerate(handles):
+            for method in list_methods(changing=False):
+                parameters = list_parameters(method)
+                options = {"earlier_members": True, "totals_up_to": 100}
+                options = {name: value for name, value in options.items() if name in parameters}
+                for request in [{"ids": texts}] if "ids" in parameters else [{"id": text} for text in texts]:
+                    reply = comparable(call(method, error=unittest.mock.ANY, **request, **options))
+                    if method == "task.wait":
+                        reply["items"].sort(key=lambda item: item["id"])
+                    replies[way, method, request.get("id")] = reply
+            for members in False, True:
+                listed = call("task.list", history=True, members=members, totals_up_to=100)["items"]
+                replies[way, "list", members] = sorted(comparable(listed), key=lambda item: item["id"])
+        return replies
+
+    def test_records_read_like_results_and_cannot_be_changed(self):
+        libclient.require_library(self)
+        self.called, self.problems = set(), []
+        texts, handles = self.run_work(), self.connect()
+        self.dispatcher.terminate()
+        before = self.read_all(handles, texts)
+        self.remove_results()
+        self.assertFalse(self.cluster.ended())
+        for key, reply in self.read_all(handles, texts).items():
+            self.assertEqual(reply, before[key], key)
+        self.assertNotIn(SECRET, json.dumps(historyfiles.lines(self.cluster.objects)))
+        self.check_commands()
+        self.check_refusals(handles)
+        self.check_expired_files()
+        self.assertEqual(self.problems, [])
+
+    def check_commands(self):
+        self.assertRegex(self.zkq("show", self.failed).stdout, "Source +the queue's history(?s:.*)Command .*ls none")
+        self.assertEqual(self.zkq("logs", self.done).stdout, "hello\n")
+        self.zkq("wait", self.done, self.retry)
+        self.zkq("get", "--apply", self.done)
+        self.zkq("get", "--directory=got", self.retry)
+        self.assertEqual((self.client.read("out"), os.listdir(self.client.path("got"))), ("hello\n", ["end"]))
+        self.assertEqual(self.zkq("status", "--all", "--no-header").stdout, "")
+        self.assertEqual(self.zkq("results", "--history", "--name=test", "--no-header", "-o", "item").stdout, "y\nx\n")
+        program = "import sys, zkq; c = zkq.Client(); print(c.task(sys.argv[1]).output(), len(c.tasks(history=True)))"
+        environment = self.cluster.environment | manpages.python_environment()
+        printed = subprocess.check_output([sys.executable, "-c", program, self.done], env=environment, text=True)
+        self.assertRegex(printed, r"hello(?s:.*) 5\n")
+
+    def check_refusals(self, handles):
+        tasks = [self.done, self.failed, self.array, self.array + "[2]", self.array + "_2"]
+        for call in handles:
+            for method in list_methods(changing=True):
+                items = call(method, ids=tasks, **ARGUMENTS.get(method, {}))["items"]
+                self.assertEqual(len(items), len(tasks), (method, items))
+                for item in items:
+                    self.assertIn("only in the history", item["error"]["message"], (method, item))
+        for option in "--after=", "--after-fail=", "--receive=":
+            for task in self.done, self.retry, self.retry + "/last":
+                self.assertIn("only in the history", self.zkq("submit", option + task, "true", code=1).stderr)
+        self.assertIn("only in the history", self.zkq("retry", self.array, code=1).stderr)
+        self.assertIn("no such task", self.zkq("retry", "default.0.aaaaaaaaaaaa", code=1).stderr)
+        self.assertFalse(self.cluster.live())
+
+    def check_expired_files(self):
+        self.worker.terminate()
+        for name in self.cluster.objects.names():
+            if "/history/" not in name:
+                self.cluster.objects.remove(name)
+        os.remove(self.client.path("out"))
+        for options in [], ["--apply"]:
+            self.assertIn("its files have expired", self.zkq("get", *options, self.done, code=1).stderr)
+        self.assertFalse(os.path.exists(self.client.path("out")))
+
+
+class PlantedRecords(Case):
+    OLD, OLDER, OTHER = "default.900.aaaaaaaaaaaa", "default.900.bbbbbbbbbbbb", "default.901.cccccccccccc"
+
+    def test_each_task_is_listed_once_and_in_order(self):
+        ended = self.client.submit("--wait", "true")
+        live = self.client.submit("--hold", "true")
+        self.plant(live.split(".")[1] + "/2001-01-01.0", make_line(live, "2001-01-01"), make_line(ended, "2001-01-01"))
+        self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"), make_line(self.OLDER, "2026-03-01"))
+        self.plant("901/2026-03-02.0", make_line(self.OTHER, "2026-03-02", worker="first", attempt=1))
+        # After a restore of ZooKeeper, these tasks have run again.
+        self.plant("901/2026-03-02.10", make_line(self.OTHER, "2026-03-02", worker="last", attempt=1))
+        self.plant("901/2026-03-02.9", make_line(self.OTHER, "2026-03-02", worker="second", attempt=1))
+        self.plant("900/2026-04-01.0", make_line(self.OLD, "2026-04-01", state="failed"))
+
+        self.assertEqual(self.list_ids(), [live, ended, self.OLD, self.OTHER, self.OLDER])
+        self.assertEqual(self.list_ids("--count=3"), [live, ended, self.OLD])
+        self.assertEqual(self.list_ids("--state=done"), [ended, self.OTHER, self.OLDER])
+        self.assertEqual(self.list_ids("--since=2026-03-01", "--until=2026-04-01"), [self.OTHER, self.OLDER])
+        self.assertEqual((self.list_ids("--worker=last"), self.list_ids("--worker=first")), ([self.OTHER], []))
+        states = self.zkq("status", "--no-header", "--output=state", live, self.OLD).stdout.split()
+        self.assertEqual(states, ["HELD", "FAILED"])
+        self.assertEqual(self.find_error("default.900.zzzzzzzzzzzz"), ("NotFound", 1))
+        pages = Web(self.cluster)("GET", "/v1/tasks?history=true&until=2026-03-02T00:00:00Z")
+        self.assertEqual([task["id"] for task in pages["items"]], [self.OLDER])
+
+    def test_watch_downloads_a_record_once(self):
+        self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"))
+        live = self.client.submit("--hold", "true")
+        events = Events(Web(self.cluster), ("task.get", {"ids": [self.OLD, live]}))
+        self.addCleanup(events.close)
+
+        def list_states():
+            return [task.get("state") for reply in events.replies.values() for task in reply["items"]]
+
+        events.until(lambda: list_states() == ["done", "held"])
+        self.store.terminate()
+        self.zkq("cancel", live)
+        events.until(lambda: list_states() == ["done", "cancelled"])
+
+    def test_large_and_damaged_files(self):
+        # This file needs several downloads, and has more text than a lookup keeps of a segment.
+        tasks = ["default.900.%012d" % number for number in range(24)]
+        filler = {task: os.urandom(30000).hex() + "." * 900000 for task in tasks}
+        self.plant("900/2026-03-01.0", *(make_line(task, "2026-03-01", unknown=filler[task]) for task in tasks))
+        self.assertEqual(self.list_ids(), tasks)
+        self.assertEqual(self.list_ids(tasks[-1], tasks[0]), [tasks[-1], tasks[0]])
+
+        line, name = make_line(self.OTHER, "2026-03-02"), self.name_file("901/2026-03-02.0.jsonl.gz")
+        damaged = {
+            "empty": b"",
+            "not compressed": line,
+            "truncated": gzip.compress(line)[:-4],
+            "no newline": gzip.compress(line[:-1]),
+            "endless line": gzip.compress(line[:-1]) + gzip.compress(bytes(1 << 20)) * 2000,
+            "another queue": gzip.compress(line + make_line("other.901.cccccccccccc", "2026-03-02")),
+            "invalid record": gzip.compress(make_line(self.OTHER, "2026-03-02", state=7)),
+        }
+        for damage, data in damaged.items():
+            with self.subTest(damage):
+                self.cluster.objects.write(name, data)
+                self.assertEqual(self.find_error(self.OTHER)[0], "Damaged")
+                self.assertIn("damaged", self.zkq("status", "--history", "--since=2026-03-02", code=None).stderr)
+        self.assertEqual(self.list_ids(tasks[0]), tasks[:1])
+
+    def test_unavailable_store(self):
+        self.zkq("queue", "create", "plain")
+        self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"))
+        self.plant("900/2026-03-01.0", make_line("plain.900.aaaaaaaaaaaa", "2026-03-01"), queue="plain")
+        job = self.client.submit("--array=1-2", "--shell", "test {} = 1 || sleep 600")
+        self.zkq("wait", job + "[1]")
+        self.assertEqual(self.find_error("plain.900.aaaaaaaaaaaa"), ("NotFound", 1))
+        self.assertIn("no selected queue has a history", self.zkq("status", "--history", "-Q", "plain").stderr)
+
+        # The first member has left ZooKeeper. Then the store's address gets a socket that never answers.
+        historyfiles.run_pass(self.cluster)
+        self.dispatcher.terminate()
+        member = self.cluster.result_path(job + "_1")
+        for _ in range(2):
+            self.cluster.client.set(os.path.dirname(member), b"")
+        self.cluster.client.delete(member)
+        self.assertEqual(self.list_ids(job + "[*]"), [job + "_1", job + "_2"])
+        self.store.terminate()
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            silent.setblocking(False)
+            self.store = self.cluster.store(
+                extra=["--announce-address=127.0.0.1:%d" % silent.getsockname()[1]], wait=False
+            )
+            for queue in "default", "plain":
+                parent = "%s/queues/%s/storekeys" % (self.cluster.root, queue)
+                self.cluster.wait(lambda: self.cluster.children(parent), DEADLINE_S, "the tokens")
+            for command in "show", "status", "explain":
+                self.zkq(command, job, job + "[2]")
+            self.zkq("status", "--all", "--members")
+            self.zkq("submit", "--after=" + job, "--after-any=" + self.OLD, "true")
+            self.assertEqual(self.find_error("plain.900.aaaaaaaaaaaa"), ("NotFound", 1))
+            self.assertRaises(BlockingIOError, silent.accept)
+
+        self.assertEqual(self.find_error(self.OLD), ("StoreUnavailable", 69))
+        for command in ["status", "--history"], ["logs", self.OLD], ["get", self.OLD], ["results", job]:
+            self.assertIn("cannot read the history of queue default", self.zkq(*command, code=69).stderr)
+        for command in "wait", "explain", "retry", "cancel":
+            self.assertNotIn("no such task", self.zkq(command, self.OLD, code=None).stderr)
+        self.assertIn(job, self.zkq("status", self.OLD, job, code=69).stdout)
+
+    def test_rights(self):
+        self.zkq("queue", "create", "other", "--keep-history=400d")
+        data = gzip.compress(make_line(self.OLD, "2026-03-01"))
+        name = "900/2026-03-01.0.jsonl.gz"
+        self.cluster.objects.write(self.name_file(name), data)
+        whole = "%s?offset=0&size=%d" % (name, len(data))
+
+        def get(path, right="read", queue="default"):
+            client = storeclient.Client(self.cluster, self.store, right, queue)
+            self.cluster.wait(lambda: client.request("GET", "/history/")[0] != 401, DEADLINE_S, "the token is valid")
+            return client.request("GET", "/history/" + path)
+
+        for right in "read", "input":
+            self.assertEqual(get("default/900/", right), (200, b"%s %d\n" % (name.encode(), len(data))))
+            self.assertEqual(get("default/" + whole, right), (200, data))
+        for path in "default/", "default/900/", "default/" + whole:
+            self.assertEqual(get(path, "output")[0], 403)
+            for right in "read", "input", "output":
+                self.assertEqual(get(path, right, "other")[0], 403)
+        self.assertEqual((get("other/", queue="other"), get("other/" + whole, queue="other")[0]), ((200, b""), 404))
+        for path in "../../" + self.name_file(whole), "../../" + self.name_file(""), "900/../", "900", name:
+            self.assertEqual(get("other/" + path, queue="other")[0], 400, path)
+        self.assertEqual(get("default/%s?offset=1&size=%d" % (name, len(data)))[0], 404)
