@@ -114,11 +114,11 @@ print_table(const json_t *reply)
 static void
 print_period(const json_t *reply)
 {
-	const int64_t until_ms = get_time(reply, "until");
+	const int64_t since_ms = get_time(reply, "since"), until_ms = get_time(reply, "until");
 	char since[32], until[32];
 
 	cli_message("%s from %s to %s", get_element(reply, "groups", 0) ? "tasks that ended" : "no task ended",
-	    timestamp_format(get_time(reply, "since"), settings.utc, since),
+	    strcmp(choice.since, "0") == 0 ? "the beginning" : timestamp_format(since_ms, settings.utc, since),
 	    until_ms ? timestamp_format(until_ms, settings.utc, until) : "now");
 }
 

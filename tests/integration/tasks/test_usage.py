@@ -16,7 +16,7 @@ ATTEMPT = """
 import os, sys, time
 ledger, name, slots, gpus, failures, stay = sys.argv[1:]
 began, attempt = time.monotonic(), int(os.environ["ZKQ_ATTEMPT"])
-stays = stay == "stay" and attempt == 1
+stays = attempt == int(stay)
 while time.process_time() < (0.3 if stays else 0.03):
     pass
 time.sleep(0.02)
@@ -45,8 +45,8 @@ class Work:
         with open(self.script, "w", encoding="utf-8") as file:
             file.write(ATTEMPT)
 
-    def submit(self, name, *options, slots=1, gpus=0, failures=0, stay=False):
-        """The first attempts fail, as many as "failures". With stay, the first attempt runs until it is stopped."""
+    def submit(self, name, *options, slots=1, gpus=0, failures=0, stay=0):
+        """The first attempts fail, as many as "failures". The attempt number "stay" runs until it is stopped."""
         words = (
             sys.executable,
             "-S",
@@ -56,7 +56,7 @@ class Work:
             slots,
             gpus,
             failures,
-            "stay" if stay else "-",
+            stay,
         )
         # The shell stays the parent, so that a signal leaves the CPU time with an orphan.
         command = " ".join(map(str, words)) + "; exit $?"
@@ -159,9 +159,9 @@ class Usage(unittest.TestCase):
             cluster.ready(2)
             work = Work(cluster)
             quickly = "--retry-delay=1ms", "--retry-max-delay=1ms"
-            moved = work.submit("moved", slots=2, stay=True)
+            moved = work.submit("moved", slots=2, stay=1)
             abandoned = work.submit("abandoned", "--retries=1", "--retry-delay=1h", slots=1.5, gpus=1, failures=1)
-            service = work.submit("service", "--restart=always", "--retry-delay=1ms", "--retry-max-delay=1h")
+            service = work.submit("service", "--restart=always", *quickly, stay=3)
             failed = work.submit("failed", "--retries=1", *quickly, failures=2)
             others = [
                 work.submit("twenty", "--retries=19", *quickly, slots=2, gpus=1, failures=19),
@@ -194,7 +194,7 @@ class Usage(unittest.TestCase):
             worker = cluster.worker("w1")
             cluster.ready(1)
             work = Work(cluster)
-            task = work.submit("lost", slots=2, stay=True)
+            task = work.submit("lost", slots=2, stay=1)
             work.await_attempts(task)
             worker.kill()
             cluster.worker("w1")
@@ -211,7 +211,7 @@ class Usage(unittest.TestCase):
             cluster.worker("w1")
             cluster.ready(1)
             work = Work(cluster)
-            victim = work.submit("victim", "--preemptible", "-p", "1", slots=2, stay=True)
+            victim = work.submit("victim", "--preemptible", "-p", "1", slots=2, stay=1)
             work.await_attempts(victim)
             cluster.result(work.submit("urgent", "-p", "9", slots=2), 600)
             self.assertEqual(cluster.result(victim, 120)["attempt"], 2)
