@@ -91,6 +91,7 @@ EXTRA_DIST += \
 	%D%/harness/diskimage.py \
 	%D%/harness/heartbeats.py \
 	%D%/harness/hide_files.c \
+	%D%/harness/historyfiles.py \
 	%D%/harness/httpclient.py \
 	%D%/harness/inbox.py \
 	%D%/harness/leakcheck.py \
@@ -101,6 +102,7 @@ EXTRA_DIST += \
 	%D%/harness/oldkernel.py \
 	%D%/harness/pinned.py \
 	%D%/harness/placementcheck.py \
+	%D%/harness/plantedhistory.py \
 	%D%/harness/proxy.py \
 	%D%/harness/randomized.py \
 	%D%/harness/recipes.py \
@@ -182,8 +184,10 @@ EXTRA_DIST += \
 	%D%/selftest/test_servers.py \
 	%D%/store/__init__.py \
 	%D%/store/test_access.py \
+	%D%/store/test_archiver.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
+	%D%/store/test_history_read.py \
 	%D%/store/test_input.py \
 	%D%/store/test_large.py \
 	%D%/store/test_output.py \
@@ -207,6 +211,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
+	%D%/versions/test_history_read.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \
