@@ -7,8 +7,8 @@
 
 /*
  * Passes each line of the object name, which has size bytes, to on_line. Returns the status of the backend, which is
- * BACKEND_MISSING if the file has just expired. After BACKEND_OK, *is_intact is false if the file is damaged, in which
- * case the lines may have been wrong.
+ * BACKEND_MISSING if the file has just expired. Sets *is_intact to whether the whole file was read and is without
+ * damage. If not, the lines may have been wrong.
  */
 enum backend_status history_load(const char *name, uint64_t size, history_line_fn *on_line, void *context,
     bool *is_intact);
