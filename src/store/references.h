@@ -7,7 +7,7 @@
 
 #include "lib/api/daemon.h"
 
-/* For a token that references_covers_given(). */
+/* The refusal of a prune. Its argument is a token for which references_covers_given() is true. */
 #define IN_USE_FORMAT \
 	"%s is in use, so nothing was deleted; wait for its job and for the tasks that name it; if its job was " \
 	"retried, prune the whole job"
@@ -56,7 +56,7 @@ struct references {
 
 /* Returns whether a token, of len characters, is that of a given task or of a member of a given job. */
 bool references_is_given(struct references *references, const char *token, size_t len);
-/* Returns the same, but also true for the job of a given member. Another task that names it needs given files. */
+/* Like references_is_given(), but also true for the job of a given member, whose files include those of the member. */
 bool references_covers_given(struct references *references, const char *token, size_t len);
 /* Returns whether a result, or its record in the history, has ended less than keep_ms before the scan. */
 bool references_is_recent(const struct references *references, const struct rec_result *result);

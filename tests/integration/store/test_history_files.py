@@ -300,7 +300,8 @@ class RealTasks(Case):
             return any(task.rpartition(".")[2] == token[:12] for task in tasks for token in tokens)
 
         def flood():
-            self.cluster.submit_many([{"noop": True}] * 500)
+            # The queue refuses tasks while the leader is making room.
+            self.assertIn(self.zkq("submit", "--stream=-", text='{"noop":true}\n' * 200, code=None).returncode, (0, 75))
             self.cluster.wait(lambda: not self.cluster.live(), DEADLINE_S, "the flood has ended")
             return not is_in_tree()
 
