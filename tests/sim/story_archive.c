@@ -295,7 +295,7 @@ END_TEST
 
 START_TEST(flood_pauses_once_for_a_stopped_store)
 {
-	begin(_i, true, HISTORY);
+	begin(_i, true, HISTORY ",\"notify\":[\"mailto:a\"]");
 	store.is_up = false;
 	flood(STORE_WAIT_SECONDS, _i % 2);
 	ck_assert_int_eq(seen.removed, 0);
@@ -320,6 +320,8 @@ START_TEST(flood_pauses_once_for_a_stopped_store)
 	ck_assert_int_eq(seen.unrecorded, unrecorded);
 	ck_assert_int_eq(read_note().count, 1);
 	ck_assert(has_problem());
+	for (const struct znode *marker = find(QUEUE "/hooks")->children; marker; marker = marker->next)
+		ck_assert_msg(!strstr(marker->name, "HistoryIncomplete"), "version 1.0 cannot delete %s", marker->path);
 	check_queue_runs();
 	end();
 }

@@ -7,7 +7,7 @@ from kazoo.exceptions import KazooException
 
 from harness import backends, historyfiles
 
-REQUEST_INTERVAL_S = 0.3  # the leader would ask only once for so few results
+REQUEST_INTERVAL_S = 0.7  # the leader would ask only once for so few results
 
 
 class Requester:
