@@ -612,7 +612,8 @@ class Development(unittest.TestCase):
             "--",
             "sh",
             "-c",
-            'zkq run -- sh -c "exit 4"; c=$?; cat "$0"; zkq worker list --json; exit $((c + 1))',
+            'zkq run -- sh -c "exit 4"; c=$?; cat "$0"; zkq worker list --json; '
+            'zkq queue show default | grep -q "^History" && exit $((c + 1))',
         )
         dev.arguments.append(dev.pids_file)
         done = subprocess.run(

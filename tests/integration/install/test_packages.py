@@ -47,12 +47,13 @@ class Packages(unittest.TestCase):
         )
         return others
 
-    def start(self, machine, packages, servers=None):
+    def start(self, machine, packages, servers=None, is_1_0=False):
         """Does what the README says, and returns the ZooKeeper servers. By default, starts one."""
         servers = servers or machine.zookeeper()
-        self.assertIn(
-            "Linux", machine.run("set -e\n" + self.install(machine, packages).replace(nspawn.SERVERS, servers))
-        )
+        commands = self.install(machine, packages).replace(nspawn.SERVERS, servers).splitlines()
+        if is_1_0:
+            commands = [command for command in commands if "--keep-history" not in command]
+        self.assertIn("Linux", machine.run("\n".join(["set -e", *commands])))
         return servers
 
     def check_console(self, machine, task):
@@ -301,7 +302,7 @@ class Packages(unittest.TestCase):
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
             self.skipTest("there are no packages of release 1.0.0")
         with nspawn.Machine() as machine:
-            self.start(machine, "/opt/build/older")
+            self.start(machine, "/opt/build/older", is_1_0=True)
             machine.run("for one in /opt/build/older/*.deb; do dpkg -x $one /opt/older; done")
             for one in "dispatcher --name=old", "worker --name=old --state-dir=/var/lib/old":
                 machine.run("systemd-run -q /opt/older/usr/sbin/zkq-" + one)
