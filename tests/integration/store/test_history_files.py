@@ -196,7 +196,8 @@ class Planted(Case):
     def test_generated_tasks(self):
         seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if stories.OPTIONS.all else 1))
         print("ZKQ_TEST_SEED=%d" % seed)
-        everything = generate_tasks(random.Random(seed), 200 if stories.OPTIONS.all and not backends.BUCKET else 40)
+        count = 200 if stories.OPTIONS.all and not backends.BUCKET else 40
+        everything = generate_tasks(random.Random(seed), count)
         self.plant(everything)
         tasks = [task for task in everything if task.files]
         pieces = {self.name_piece(task) for task in tasks if task.keeps_files()}
@@ -331,7 +332,8 @@ class RealTasks(Case):
         self.zkq("prune", "--unused-for=1m")
         self.assertEqual(self.zkq("logs", task).stdout.count("\n"), 400000)
         self.assertEqual(self.zkq("logs", first + "[1]").stdout.count("\n"), 100000)
-        self.zkq("get", "--directory=got", task, retry)
+        for one in task, retry:
+            self.zkq("get", "--directory=got", one)
         lines = [self.client.read("got/" + name).count("\n") for name in ("out", "out1", "out2")]
         self.assertEqual(lines, [400000, 100000, 200000])
 
@@ -343,7 +345,8 @@ class RealTasks(Case):
         self.assertEqual(self.list_objects("in") | self.list_objects("out"), set())
         self.zkq("show", task)
 
-        (name,) = [name for name in historyfiles.names(self.objects) if "/%s/2" % task.split(".")[1] in name][:1]
-        self.objects.write(name, b"damaged")
-        self.assertIn("damaged", self.zkq("prune", task, code=65).stderr)
+        for name in historyfiles.names(self.objects):
+            self.objects.write(name, b"damaged")
+        self.assertIn("damaged", self.zkq("prune", task, code=74).stderr)
+        self.objects.write(self.space + "/out/0/%s/1/stdout" % ("a" * 12), b"")  # something that a prune could delete
         self.assertIn("restore that file of the store", self.zkq("prune", code=65).stderr)
