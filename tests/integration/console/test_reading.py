@@ -110,6 +110,7 @@ class Output(unittest.TestCase):
 
 
 class History(unittest.TestCase):
+    @stories.slow
     def test_records(self):
         with open_console(democlusters.start_empty, "--allow-actions") as (cluster, _, page):
             task = "default.900.aaaaaaaaaaaa"

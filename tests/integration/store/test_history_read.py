@@ -94,11 +94,10 @@ class RealRecords(Case):
         self.zkq("wait", self.done, self.failed, self.array, self.pipeline, code=None)
         self.client.write("flag", "")
         self.retry = self.zkq("retry", self.pipeline).stdout.strip()
-        again = self.zkq("retry", self.failed).stdout.strip()
-        self.zkq("wait", self.retry, again, code=None)
-        members = self.zkq("status", "--all", "--members", "--no-header", "--output=id").stdout.split()
+        self.again = self.zkq("retry", self.failed).stdout.strip()
+        self.zkq("wait", self.retry, self.again, code=None)
         jobs = [self.array, self.pipeline, self.retry]
-        return [*members, *jobs, *(job + "[*]" for job in jobs), self.retry + "/make[1]", self.pipeline + "/check"]
+        return [self.done, self.failed, self.array + "_2", self.retry + "/make[1]", self.pipeline + "/check", *jobs]
 
     def remove_results(self):
         """Does what retention would do, after the store has recorded the results."""
@@ -119,20 +118,20 @@ class RealRecords(Case):
         ]
 
     def read_all(self, handles, texts):
-        replies = {}
+        replies, members = {}, [job + "[*]" for job in (self.array, self.pipeline, self.retry)]
         for way, call in enumerate(handles):
             for method in list_methods(changing=False):
                 parameters = list_parameters(method)
                 options = {"earlier_members": True, "totals_up_to": 100}
                 options = {name: value for name, value in options.items() if name in parameters}
-                for request in [{"ids": texts}] if "ids" in parameters else [{"id": text} for text in texts]:
+                for request in [{"ids": texts + members}] if "ids" in parameters else [{"id": text} for text in texts]:
                     reply = comparable(call(method, error=unittest.mock.ANY, **request, **options))
                     if method == "task.wait":
                         reply["items"].sort(key=lambda item: item["id"])
                     replies[way, method, request.get("id")] = reply
-            for members in False, True:
-                listed = call("task.list", history=True, members=members, totals_up_to=100)["items"]
-                replies[way, "list", members] = sorted(comparable(listed), key=lambda item: item["id"])
+            for of_members in False, True:
+                listed = call("task.list", history=True, members=of_members, totals_up_to=100)["items"]
+                replies[way, "list", of_members] = sorted(comparable(listed), key=lambda item: item["id"])
         return replies
 
     def test_records_read_like_results_and_cannot_be_changed(self):
@@ -166,13 +165,13 @@ class RealRecords(Case):
         self.assertRegex(printed, r"hello(?s:.*) 5\n")
 
     def check_refusals(self, handles):
-        tasks = [self.done, self.failed, self.array, self.array + "[2]", self.array + "_2"]
+        tasks = [self.done, self.again, self.array, self.array + "[2]", self.array + "_2"]
         for call in handles:
             for method in list_methods(changing=True):
                 items = call(method, ids=tasks, **ARGUMENTS.get(method, {}))["items"]
                 self.assertEqual(len(items), len(tasks), (method, items))
                 for item in items:
-                    self.assertIn("only in the history", item["error"]["message"], (method, item))
+                    self.assertIn("only in the history", item.get("error", {}).get("message", ""), (method, item))
         for option in "--after=", "--after-fail=", "--receive=":
             for task in self.done, self.retry, self.retry + "/last":
                 self.assertIn("only in the history", self.zkq("submit", option + task, "true", code=1).stderr)
@@ -271,7 +270,7 @@ class PlantedRecords(Case):
         for _ in range(2):
             self.cluster.client.set(os.path.dirname(member), b"")
         self.cluster.client.delete(member)
-        self.assertEqual(self.list_ids(job + "[*]"), [job + "_1", job + "_2"])
+        self.assertEqual(self.list_ids(job + "[*]"), [job + "[1]", job + "[2]"])
         self.store.terminate()
         with socket.create_server(("127.0.0.1", 0)) as silent:
             silent.setblocking(False)
@@ -288,8 +287,8 @@ class PlantedRecords(Case):
             self.assertEqual(self.find_error("plain.900.aaaaaaaaaaaa"), ("NotFound", 1))
             self.assertRaises(BlockingIOError, silent.accept)
 
-        self.assertEqual(self.find_error(self.OLD), ("StoreUnavailable", 69))
-        for command in ["status", "--history"], ["logs", self.OLD], ["get", self.OLD], ["results", job]:
+        self.assertEqual(self.find_error(self.OLD), ("StoreDown", 69))
+        for command in ["status", "--history"], ["logs", self.OLD], ["get", self.OLD], ["results", job + "[1]"]:
             self.assertIn("cannot read the history of queue default", self.zkq(*command, code=69).stderr)
         for command in "wait", "explain", "retry", "cancel":
             self.assertNotIn("no such task", self.zkq(command, self.OLD, code=None).stderr)
