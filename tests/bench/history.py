@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The part of tests/bench/run that reads the year of history from year.py: a lookup by id, and a search of one month.
+"""The part of tests/bench/run that reads the year of history from year.py: a lookup, zkq usage, and a search.
 
 The store first has a directory, and then a bucket that is imitated here, whose every request can be delayed.
 """
 import bisect
 import http.server
+import json
 import os
+import resource
 import statistics
+import subprocess
 import threading
 import time
 import urllib.parse
@@ -123,6 +126,26 @@ def measure_month(table, cluster, bucket):
     table.add("  longer by", seconds[2] - seconds[1], "s", most=3)
 
 
+def measure_usage(table, cluster, space, records):
+    """The reference prints one number for each line, which is about the least that a program can do with JSON."""
+    began, before = time.monotonic(), resource.getrusage(resource.RUSAGE_CHILDREN)
+    subprocess.run("zcat history/*/2*.gz | jq length", shell=True, cwd=space, stdout=subprocess.DEVNULL, check=True)
+    reference, after = time.monotonic() - began, resource.getrusage(resource.RUSAGE_CHILDREN)
+    reference_cpu = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+    # A child of this process would inherit its peak memory, so a small program measures the command.
+    command = ["time", "--format=%e %U %S %M", *cluster.program("zkq"), "usage", "--since=0", "--by=user", "--json"]
+    done = subprocess.run(command, env=cluster.environment, capture_output=True, text=True, check=True)
+    seconds, user, system, peak_kib = map(float, done.stderr.split()[-4:])
+    jobs = records // year.SEGMENT_RECORDS // 5
+    assert json.loads(done.stdout)["total"]["tasks"] == records - jobs + 1, done.stdout
+    table.add("zcat FILES | jq length", reference, "s")
+    table.add("zkq usage for the whole year", seconds, "s")
+    table.add("  times as long", seconds / reference, most=1.5)
+    table.add("  times as much CPU time, without the store", (user + system) / reference_cpu)
+    table.add("  peak memory", peak_kib / 1024, "MiB", most=100)
+
+
 def history(table, quick):
     records = QUICK_RECORDS if quick else RECORDS
     with stories.Cluster() as cluster:
@@ -138,6 +161,7 @@ def history(table, quick):
 
         table.part("a year of history, %s records" % format(records, ",d"))
         measure_show(table, cluster, recent, [task for task in ids if "_" not in task])
+        measure_usage(table, cluster, os.path.join(cluster.objects.path, space), records)
         store.terminate()
         with Bucket(cluster.objects) as cluster.objects:
             store = cluster.store()

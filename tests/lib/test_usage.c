@@ -227,7 +227,13 @@ START_TEST(method_states_what_is_missing)
 	ck_assert_int_eq(invoke("cluster.usage", "{}"), ZKQ_OK);
 	ck_assert_str_eq(members_of(json_object_get(reply, "groups"), "key tasks failures"), "default:1:1");
 	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code count"),
-	    "Running:1 Services:1 OldResults:1 UnreadableResults:1 NoHistory:-");
+	    "Running:1 Services:1 OldResults:1 UnreadableResults:1");
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/done", "{\"v\":1}", 0), RC_OK); /* as a removal does */
+	submit_one(); /* afterwards, our server knows that change */
+	ck_assert_int_eq(invoke("cluster.usage", "{'since':'2020-01-01T00:00:00Z'}"), ZKQ_OK);
+	ck_assert(has_string(get_element(reply, "missing", 4), "code", "NoHistory"));
+	ck_assert_int_eq(invoke("cluster.usage", "{'since':'2120-01-01T00:00:00Z'}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code"), "Running Services UnreadableResults");
 	ck_assert_int_eq(invoke("cluster.usage", "{'queue':'other'}"), ZKQ_ENOQUEUE);
 	ck_assert_int_eq(invoke("cluster.usage", "{'since':'2026-02-01T00:00:00Z','until':'2026-01-01T00:00:00Z'}"),
 	    ZKQ_EINVAL);

@@ -62,8 +62,10 @@ class Console(unittest.TestCase):
         with open_console(democlusters.start_empty) as (cluster, _, page):
             cluster.result(*cluster.submit("--name=<b>wide</b>", "--array=1-2", "sleep", "0.2"))
             cluster.result(*cluster.submit("--name=broken", "false"))
+            cluster.submit("--restart=always", "sleep", "1000")
+            cluster.wait(cluster.claims, 60, "the service runs")
             page.click('nav a[href="/usage"]')
-            page.wait_for_text("3 tasks ended in this period, with 1 failure", "queue default: no history")
+            page.wait_for_text("3 tasks ended in this period, with 1 failure", "1 service: not counted")
             page.click('main a[href*="by=name"]')
             page.wait_for_text("broken", selector=".usage")
             printed = cluster.zkq("usage", "--by=name", "--no-header").stdout

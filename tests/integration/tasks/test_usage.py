@@ -8,7 +8,8 @@ import os
 import sys
 import unittest
 
-from harness import stories
+from harness import historyfiles, stories
+from harness.httpclient import Web
 from harness.stories import Cluster
 
 # Each attempt writes a line with the time that it has taken so far, which is a lower bound of its usage.
@@ -86,7 +87,7 @@ class Usage(unittest.TestCase):
         reply["missing"] = {entry["code"]: entry.get("count") for entry in reply["missing"]}
         return reply
 
-    def check_against_ledger(self, work, failures):
+    def check_against_ledger(self, work, failures, *options):
         """Each task has used at least what its attempts wrote, and at most the time from its submission to its end."""
         lines = work.lines()
         ids = sorted({line.id for line in lines})
@@ -94,7 +95,7 @@ class Usage(unittest.TestCase):
         lifetimes = {task["id"]: parse_time(task["ended"]) - parse_time(task["submitted"]) for task in tasks}
         last = {line.id: line for line in lines}
         for by in "name", "worker":
-            groups = self.usage(work.cluster, "--by=" + by)["groups"]
+            groups = self.usage(work.cluster, "--by=" + by, *options)["groups"]
             self.assertEqual(set(groups), {getattr(line, by) for line in last.values()})
             for key, group in groups.items():
                 own = {task for task, line in last.items() if getattr(line, by) == key}
@@ -129,7 +130,6 @@ class Usage(unittest.TestCase):
                 sorted(row.split()[:3] for row in rows), [["(total)", "2", "1"], ['a,"b"', "1", "0"], ["c", "1", "1"]]
             )
             self.assertIn("1 service: not counted", done.stderr)
-            self.assertIn("queue default: no history", done.stderr)
 
             done = self.run_zkq(cluster, "usage", "--by=name", "--csv", "--quiet")
             self.assertIn("1 service: not counted", done.stderr)
@@ -151,12 +151,24 @@ class Usage(unittest.TestCase):
                 self.assertIn(text, self.run_zkq(cluster, "usage", *options, code=64).stderr)
             self.assertNotEqual(cluster.zkq("usage", "-Q", "absent").returncode, 0)
 
+    def displace(self, cluster, tasks, check):
+        """Floods the default queue until retention has removed the results of the tasks. Calls check() meanwhile."""
+
+        def is_displaced():
+            cluster.submit_many([{"noop": True}] * 400)
+            cluster.wait(lambda: check() or not cluster.live(), 120, "the flood has ended")
+            return not any(cluster.client.exists(cluster.result_path(task)) for task in tasks)
+
+        cluster.wait(is_displaced, 120, "the results have left ZooKeeper")
+
     def test_agrees_with_ledger(self):
+        """The figures are the same before, while and after the results move to the history, and also by URL."""
         with Cluster() as cluster:
-            cluster.dispatcher("d1")
+            cluster.dispatcher("d1", extra=["--tree-memory=1M"])
             for name in "w1", "w2":
                 cluster.worker(name, 4, extra=["--resource=gpu[0,1]"])
-            cluster.ready(2)
+            store = cluster.ready(2).store()
+            self.run_zkq(cluster, "queue", "set", "--keep-history=400d", "default")
             work = Work(cluster)
             quickly = "--retry-delay=1ms", "--retry-max-delay=1ms"
             moved = work.submit("moved", slots=2, stay=1)
@@ -187,6 +199,41 @@ class Usage(unittest.TestCase):
             self.check_against_ledger(work, {failed, retried})
             (user,) = self.usage(cluster, "--by=user")["groups"].items()
             self.assertEqual((user[0], user[1]["tasks"]), (cluster.result(failed)["submitter"].rpartition("@")[0], 9))
+
+            until = "--until=" + self.usage(cluster)["time"]
+            before = self.usage(cluster, "--by=name", until)["groups"]
+
+            def check(*options):
+                reply = self.usage(cluster, "--by=name", until, *options)
+                self.assertEqual((reply["groups"], reply["missing"].keys() - {"Running"}), (before, set()))
+
+            historyfiles.run_pass(cluster)
+            check()
+            self.displace(cluster, [moved, *others], check)
+            check()
+            self.check_against_ledger(work, {failed, retried}, until)
+            web = Web(cluster)
+            check("--url=%s/#key=%s" % (web.url, web.link_key))
+            store.terminate()
+            self.assertEqual(self.run_zkq(cluster, "usage", "--timeout=1s", code=69).stdout, "")
+
+    def test_periods_without_history(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1", extra=["--tree-memory=1M"])
+            cluster.worker("w1", 4)
+            cluster.ready(1).store()
+            self.displace(cluster, cluster.submit("--wait", "true"), lambda: None)
+            self.assertIn("queue default: no history", self.run_zkq(cluster, "usage").stderr)
+
+            self.run_zkq(cluster, "queue", "set", "--keep-history=400d", "default")
+            cluster.wait(lambda: historyfiles.mark(cluster) and historyfiles.gaps(cluster), 120, "the store records")
+            self.assertRegex(
+                self.run_zkq(cluster, "usage").stderr,
+                r"queue default: tasks that ended until \S+ may be missing, because the history was not being recorded",
+            )
+            last_gap = parse_time(historyfiles.gaps(cluster)[-1]["until"])
+            cluster.wait(lambda: stories.wall_ms() / 1000 > last_gap + 0.01, 120, "the gap has ended")
+            self.assertEqual(self.usage(cluster, "--since=now")["missing"], {})
 
     def test_lost_attempt_is_unknown(self):
         with Cluster() as cluster:
