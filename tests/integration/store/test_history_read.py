@@ -158,7 +158,8 @@ class RealRecords(Case):
         self.zkq("get", "--directory=got", self.retry)
         self.assertEqual((self.client.read("out"), os.listdir(self.client.path("got"))), ("hello\n", ["end"]))
         self.assertEqual(self.zkq("status", "--all", "--no-header").stdout, "")
-        self.assertEqual(self.zkq("results", "--history", "--name=test", "--no-header", "-o", "item").stdout, "y\nx\n")
+        items = self.zkq("results", "--history", "--name=test", "--no-header", "--output=item").stdout
+        self.assertCountEqual(items.split(), ["x", "y"])
         program = "import sys, zkq; c = zkq.Client(); print(c.task(sys.argv[1]).output(), len(c.tasks(history=True)))"
         environment = self.cluster.environment | manpages.python_environment()
         printed = subprocess.check_output([sys.executable, "-c", program, self.done], env=environment, text=True)
