@@ -229,9 +229,9 @@ START_TEST(method_states_what_is_missing)
 	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code count"),
 	    "Running:1 Services:1 OldResults:1 UnreadableResults:1");
 	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/done", "{\"v\":1}", 0), RC_OK); /* as a removal does */
-	submit_one(); /* afterwards, our server knows that change */
-	ck_assert_int_eq(invoke("cluster.usage", "{'since':'2020-01-01T00:00:00Z'}"), ZKQ_OK);
-	ck_assert(has_string(get_element(reply, "missing", 4), "code", "NoHistory"));
+	ck_assert_int_eq(invoke("cluster.usage", "{}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code"),
+	    "Running Services OldResults UnreadableResults NoHistory");
 	ck_assert_int_eq(invoke("cluster.usage", "{'since':'2120-01-01T00:00:00Z'}"), ZKQ_OK);
 	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code"), "Running Services UnreadableResults");
 	ck_assert_int_eq(invoke("cluster.usage", "{'queue':'other'}"), ZKQ_ENOQUEUE);

@@ -101,6 +101,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; tasks/test_notify.py has one",
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; tasks/test_notify.py has one",
     ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
+    ("zkq-usage.1", "$ zkq usage"): "needs a month of work; tasks/test_usage.py checks the table",
     ("zkq-users.7", ""): "needs systemd and nginx; install/test_packages.py and http_api/test_proxies.py follow it",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
     (

@@ -167,7 +167,7 @@ class Usage(unittest.TestCase):
             cluster.dispatcher("d1", extra=["--tree-memory=1M"])
             for name in "w1", "w2":
                 cluster.worker(name, 4, extra=["--resource=gpu[0,1]"])
-            store = cluster.ready(2).store()
+            cluster.ready(2).store()
             self.run_zkq(cluster, "queue", "set", "--keep-history=400d", "default")
             work = Work(cluster)
             quickly = "--retry-delay=1ms", "--retry-max-delay=1ms"
@@ -214,8 +214,6 @@ class Usage(unittest.TestCase):
             self.check_against_ledger(work, {failed, retried}, until)
             web = Web(cluster)
             check("--url=%s/#key=%s" % (web.url, web.link_key))
-            store.terminate()
-            self.assertEqual(self.run_zkq(cluster, "usage", "--timeout=1s", code=69).stdout, "")
 
     def test_periods_without_history(self):
         with Cluster() as cluster:
@@ -250,6 +248,18 @@ class Usage(unittest.TestCase):
             reply = self.usage(cluster)
             self.assertEqual(reply["missing"]["UnknownAttempts"], 1)
             self.assertAlmostEqual(reply["total"]["slot_hours"] * 3600, 2 * result["run_seconds"], delta=ROUNDING_S)
+
+    @stories.slow
+    def test_no_figures_without_the_store(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            store = cluster.ready(0).store()
+            self.run_zkq(cluster, "queue", "create", "--keep-history=400d", "kept")
+            self.run_zkq(cluster, "queue", "create", "other")
+            cluster.wait(lambda: historyfiles.mark(cluster, "kept"), 120, "the store records")
+            store.terminate()
+            self.assertEqual(self.run_zkq(cluster, "usage", code=69).stdout, "")
+            self.run_zkq(cluster, "usage", "-Q", "other")
 
     @stories.slow
     def test_preempted(self):
