@@ -144,7 +144,7 @@ invariant_violation(const struct state *state)
 		    !state->mark_due[member])
 			return "J6: a mark is gone before its job has ended";
 		expired |= state->outcome[member] == OUTCOME_EXPIRED;
-		ran |= state->place[member] == PLACE_ENDED && state->outcome[member] <= OUTCOME_FAILED;
+		ran |= state->place[member] == PLACE_ENDED && state->outcome[member] <= OUTCOME_UNNEEDED;
 	}
 	return expired && ran ? "a job that has started expires" : NULL;
 }

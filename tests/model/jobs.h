@@ -34,7 +34,10 @@
 	X(keep_cancel, "Leader: a cancel request stands until the job has ended") \
 	X(cancel_held_final, \
 	    "Leader: final members of a cancelled job are cancelled too if it is held and has not started") \
-	X(started, "Leader: whether a job has started is derived from its members")
+	X(started, "Leader: whether a job has started is derived from its members") \
+	X(unneeded_started, "Leader: a job with an unneeded member has started") \
+	X(inherit_unneeded, "Leader: a member that needs an unneeded one is unneeded too") \
+	X(unneeded_is_skipped, "End: an unneeded member also gets the mark of a skipped one")
 
 /* X(name, default, text) */
 #define NUMBERS(X) \
@@ -48,12 +51,14 @@
 /* X(constant, name, text); each has a budget, which is 0 by default. */
 #define FAULTS(X) \
 	X(FAULT_NEW_LEADER, "expire_leader", "another dispatcher takes over") \
+	X(FAULT_OLD_LEADER, "old_leader", "a dispatcher of version 1.0.0 takes over") \
 	X(FAULT_LOST_LEADER, "lost_leader_write", "a transaction of the leader, or its reply, is lost") \
 	X(FAULT_EXPIRE_SUBMITTER, "expire_submitter", "the session of the submitter expires") \
 	X(FAULT_KILL_SUBMITTER, "kills", "the submitter is killed") \
 	X(FAULT_LOST_SUBMIT, "lost_submit", "a transaction of the submitter, or its reply, is lost") \
 	X(FAULT_ABORT, "abort", "the submitter gives up") \
 	X(FAULT_FAIL, "fail", "a member fails, or is lost with its worker") \
+	X(FAULT_SKIP_ON, "skip_on", "a member exits with the code that means nothing to do") \
 	X(FAULT_WORKER_DOWN, "down", "the only worker that may run a member is down when its turn has come") \
 	X(FAULT_RETURN, "return", "a claim is returned or revoked") \
 	X(FAULT_CANCEL, "cancel", "a user cancels the job") \
@@ -88,6 +93,7 @@ enum place {
 enum outcome {
 	OUTCOME_DONE, /* which is what the absence of a mark means */
 	OUTCOME_FAILED,
+	OUTCOME_UNNEEDED, /* as a mark, this stands for the two marks "skipped" and "unneeded" */
 	OUTCOME_SKIPPED,
 	OUTCOME_CANCELLED,
 	OUTCOME_EXPIRED,
@@ -135,6 +141,7 @@ struct conditions {
 
 /* A new leader starts with nothing of this. */
 struct leader {
+	uint8_t is_old; /* it does not know the mark "unneeded" */
 	uint8_t claims_read;
 	uint8_t listed[SEGMENTS], marks_listed[SEGMENTS];
 	uint8_t listed_closed; /* the first segment was listed after it was closed */

@@ -124,19 +124,23 @@ submitter_step(const struct state *state, struct steps *steps)
 static void
 finish(const struct state *state, struct steps *steps, int member, enum outcome outcome)
 {
+	static const char *const words[] = { [OUTCOME_DONE] = "is done",
+		[OUTCOME_FAILED] = "fails",
+		[OUTCOME_UNNEEDED] = "has nothing to do",
+		[OUTCOME_CANCELLED] = "is killed" };
 	struct state next = *state;
 
 	if (outcome == OUTCOME_FAILED && !spend(&next, FAULT_FAIL))
+		return;
+	if (outcome == OUTCOME_UNNEEDED && !spend(&next, FAULT_SKIP_ON))
 		return;
 	member_end(&next, member, outcome);
 	if (!setup.atomic_end_mark && outcome != OUTCOME_DONE) {
 		next.mark[member] = OUTCOME_DONE;
 		next.mark_due[member] = true;
 	}
-	steps_take(steps, &next, outcome == OUTCOME_FAILED, "member %d %s", member,
-	    outcome == OUTCOME_DONE         ? "is done"
-		: outcome == OUTCOME_FAILED ? "fails"
-					    : "is killed");
+	steps_take(steps, &next, outcome == OUTCOME_FAILED || outcome == OUTCOME_UNNEEDED, "member %d %s", member,
+	    words[outcome]);
 }
 
 static void
@@ -153,6 +157,7 @@ worker_step(const struct state *state, struct steps *steps, int member)
 		return;
 	finish(state, steps, member, OUTCOME_DONE);
 	finish(state, steps, member, OUTCOME_FAILED);
+	finish(state, steps, member, OUTCOME_UNNEEDED);
 	if (state->request == REQUEST_CANCEL && !is_final(member))
 		finish(state, steps, member, OUTCOME_CANCELLED);
 	next.place[member] = PLACE_WAITING;

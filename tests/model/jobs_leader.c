@@ -70,6 +70,15 @@ list_tasks(const struct state *state, struct steps *steps, int segment)
 	take_read(state, steps, &next, "the tasks of segment", segment);
 }
 
+/* Returns what a leader concludes from the marks of a member with this outcome. */
+static enum outcome
+read_marks(const struct leader *leader, enum outcome outcome)
+{
+	if (outcome != OUTCOME_UNNEEDED || !leader->is_old)
+		return outcome;
+	return setup.unneeded_is_skipped ? OUTCOME_SKIPPED : OUTCOME_DONE;
+}
+
 static void
 list_marks(const struct state *state, struct steps *steps, int segment)
 {
@@ -81,7 +90,7 @@ list_marks(const struct state *state, struct steps *steps, int segment)
 	for (int member = 0; member < MEMBERS; member++) {
 		if (segment_of(member) != segment)
 			continue;
-		next.leader.mark[member] = state->mark[member];
+		next.leader.mark[member] = (uint8_t)read_marks(&state->leader, state->mark[member]);
 		if (next.leader.view[member] == VIEW_GONE)
 			next.leader.view[member] = VIEW_ENDED;
 	}
@@ -142,9 +151,11 @@ has_too_many_failures(const struct leader *leader)
 static bool
 has_started(const struct leader *leader)
 {
+	const enum outcome last_with_run = setup.unneeded_started ? OUTCOME_UNNEEDED : OUTCOME_FAILED;
+
 	for (int member = 0; member < MEMBERS && setup.started; member++)
 		if (has_ended(leader, member)
-			? leader->mark[member] <= OUTCOME_FAILED
+			? leader->mark[member] <= last_with_run
 			: leader->view[member] == VIEW_CLAIMED || leader->view[member] == VIEW_DOUBT)
 			return true;
 	return leader->has_assigned;
@@ -170,7 +181,8 @@ outcome_without_run(const struct state *state, int member)
 	if (!is_final(member) && has_too_many_failures(leader))
 		return OUTCOME_SKIPPED;
 	if (needs_first(member) && !setup.any && has_ended(leader, 0) && leader->mark[0] != OUTCOME_DONE)
-		return OUTCOME_SKIPPED;
+		return leader->mark[0] == OUTCOME_UNNEEDED && setup.inherit_unneeded ? OUTCOME_UNNEEDED
+										     : OUTCOME_SKIPPED;
 	return OUTCOME_DONE;
 }
 
@@ -273,6 +285,25 @@ decide_member(const struct state *state, struct steps *steps, int member)
 	give_up(state, steps, member);
 }
 
+/* Returns the invariant that the result of the job would violate, or NULL. */
+static const char *
+result_violation(const struct state *state)
+{
+	/* A leader of version 1.0.0 may fail a job that has unneeded members. */
+	const bool may_fail = state->used[FAULT_FAIL] || state->used[FAULT_WORKER_DOWN] || state->used[FAULT_CANCEL] ||
+	    state->used[FAULT_START_BY] || state->used[FAULT_OLD_LEADER];
+
+	for (int member = 0; member < MEMBERS; member++) {
+		const enum outcome mark = state->leader.mark[member];
+
+		if (mark != read_marks(&state->leader, state->outcome[member]))
+			return "J5: the result of a job has wrong counts";
+		if (mark != OUTCOME_DONE && mark != OUTCOME_UNNEEDED && !may_fail)
+			return "J5: a job is not done, although nothing has failed";
+	}
+	return NULL;
+}
+
 static void
 end_job(const struct state *state, struct steps *steps)
 {
@@ -283,8 +314,7 @@ end_job(const struct state *state, struct steps *steps)
 	for (int member = 0; member < MEMBERS; member++)
 		if (!has_ended(&state->leader, member))
 			return;
-	if (memcmp(state->leader.mark, state->outcome, MEMBERS) != 0)
-		steps->violation = "J5: the result of a job has wrong counts";
+	steps->violation = result_violation(state);
 	next.entry = PLACE_ENDED;
 	next.record = RECORD_NONE;
 	steps_take(steps, &next, false, "the leader ends the job");
@@ -352,6 +382,10 @@ leader_step(const struct state *state, struct steps *steps)
 	next.leader = (struct leader){ .record = RECORD_UNREAD };
 	if (spend(&next, FAULT_NEW_LEADER))
 		steps_take(steps, &next, true, "another dispatcher takes over");
+	next = *state;
+	next.leader = (struct leader){ .is_old = true, .record = RECORD_UNREAD };
+	if (spend(&next, FAULT_OLD_LEADER))
+		steps_take(steps, &next, true, "a dispatcher of version 1.0.0 takes over");
 	if (!leader->claims_read)
 		read_claims(state, steps);
 	if (!leader->claims_read && setup.claims_first)
