@@ -170,6 +170,8 @@ const char *task_encode(struct arena *arena, const struct task_spec *spec, size_
 bool task_decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
 /* Like task_decode(), but also rejects unknown fields and policies. Used for tasks from a user's file. */
 bool task_decode_strict(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
+/* Returns why a valid task cannot be submitted outside a pipeline, as a static string, or NULL if it can. */
+const char *task_check_single(const struct task_spec *spec);
 
 /*
  * Returns the task that an unsuccessful result contains, in arena: without its signature, and with the time limit that

@@ -434,6 +434,8 @@ write_counts(struct text *text, const void *record)
 		text_uint(text, "failed", report->counts[i].failed);
 		if (report->counts[i].cancelled)
 			text_uint(text, "cancelled", report->counts[i].cancelled);
+		if (report->counts[i].skipped)
+			text_uint(text, "skipped", report->counts[i].skipped);
 		text_append(text, "}");
 	}
 	text_append(text, "}");
@@ -462,6 +464,7 @@ read_counts(struct reader *reader, void *record)
 		at->done = read_uint(&one, "done");
 		at->failed = read_uint(&one, "failed");
 		at->cancelled = read_uint(&one, "cancelled");
+		at->skipped = read_uint(&one, "skipped");
 		read_object_end(&inner, queue, &one);
 	}
 	report->counts = counts;

@@ -170,12 +170,12 @@ must_be_unmodified(enum record_kind kind)
  * run. In a stored task, it may come from a later version.
  */
 static void
-reject_unknown_fields(struct arena *arena, struct rec_task *task)
+check_inbox_task(struct arena *arena, struct rec_task *task)
 {
 	struct task_spec spec;
 
-	if (!task->invalid)
-		task_decode_strict(arena, task->text, task->len, &spec, &task->invalid);
+	if (!task->invalid && task_decode_strict(arena, task->text, task->len, &spec, &task->invalid))
+		task->invalid = task_check_single(&spec);
 }
 
 static void
@@ -194,7 +194,7 @@ decode_data(struct arena *arena, const struct wire_pending *pending, const struc
 	else
 		set_znode_fields(pending, &raw->stat, &reply->record);
 	if (pending->node.kind == NODE_INBOX_TASK && reply->record.kind == REC_TASK)
-		reject_unknown_fields(arena, &reply->record.task);
+		check_inbox_task(arena, &reply->record.task);
 }
 
 static void

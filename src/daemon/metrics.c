@@ -86,7 +86,7 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_ASSIGNED] = { "zkq_tasks_assigned_total", METRIC_COUNTER, OF_LEADER, { "queue" },
 	    "Tasks assigned to workers." },
 	[METRIC_FINISHED] = { "zkq_tasks_finished_total", METRIC_COUNTER, OF_LEADER, { "queue", "result" },
-	    "Ended tasks: done, failed (also any other end on a worker, including a cancel), "
+	    "Ended tasks: done, failed (also a timeout, a cancel or a loss that a worker reports), "
 	    "cancelled, expired, skipped or lost." },
 	[METRIC_RETRIES] = { "zkq_task_retries_total", METRIC_COUNTER, OF_LEADER, { "queue", "cause" },
 	    "Attempts after which the task waits again: failed, timeout, worker_lost." },

@@ -107,6 +107,7 @@ static const struct {
 	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t.data" },
 	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17-19.failed" },
 	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17.orphans" },
+	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17-20.unneeded" },
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4t.failed" },
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4t_17.recovered" },
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4tx3.dismissed" },

@@ -49,10 +49,14 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 {
 	const struct tally *before = tally_of(worker, now->queue);
 	uint64_t done = before ? before->done : 0, failed = before ? before->failed : 0;
+	const uint64_t skipped = before ? before->skipped : 0;
 	struct queue *queue = queue_find(tree, now->queue);
 
-	if (!queue || now->done < done || now->failed < failed || (now->done == done && now->failed == failed))
+	if (!queue || now->done < done || now->failed < failed || now->skipped < skipped)
 		return;
+	if (now->done == done && now->failed == failed && now->skipped == skipped)
+		return;
+	queue->counts.skipped += now->skipped - skipped;
 	queue->counts.done += now->done - done;
 	queue->counts.failed += now->failed - failed;
 	queue->activity.done = history_add(queue->activity.done, now->done - done);
@@ -71,6 +75,7 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 		tallies[i].done = report->counts[i].done;
 		tallies[i].failed = report->counts[i].failed;
 		tallies[i].cancelled = report->counts[i].cancelled;
+		tallies[i].skipped = report->counts[i].skipped;
 		/* The totals in the first report accumulated before this leader, so they are only the baseline. */
 		if (worker->tallies)
 			update_tally(tree, worker, &tallies[i]);

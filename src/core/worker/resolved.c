@@ -149,6 +149,8 @@ resolved_count(struct resolved *resolved, const char *queue, enum task_state sta
 	tally->cancelled += state == STATE_CANCELLED;
 	if (state == STATE_DONE)
 		tally->done++;
+	else if (state == STATE_SKIPPED)
+		tally->skipped++;
 	else
 		tally->failed++;
 }
@@ -184,6 +186,7 @@ resolved_load(struct resolved *resolved, const struct rec_report *report)
 		tally->done = count->done;
 		tally->failed = count->failed;
 		tally->cancelled = count->cancelled;
+		tally->skipped = count->skipped;
 	}
 }
 
@@ -202,6 +205,7 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 		counts[i].done = resolved->tallies[i].done;
 		counts[i].failed = resolved->tallies[i].failed;
 		counts[i].cancelled = resolved->tallies[i].cancelled;
+		counts[i].skipped = resolved->tallies[i].skipped;
 	}
 	report->low = resolved->low;
 	report->done = ranges;

@@ -13,7 +13,7 @@
 
 struct tally {
 	char queue[QUEUE_NAME_MAX + 1];
-	uint64_t done, failed, cancelled;
+	uint64_t done, failed, cancelled, skipped;
 };
 
 /* A set of claim numbers, with counters. A zeroed struct is empty. */

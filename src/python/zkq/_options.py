@@ -38,6 +38,7 @@ class Fields(TypedDict, total=False):
     no_retry_on: Texts
     retry_delay: Duration | None
     retry_max_delay: Duration | None
+    skip_on: int | None
     on_fail: Text
     on_done: Text
     on_end: Text

@@ -56,6 +56,7 @@ struct job {
 	int live_ordinary;  /* live members that are not final */
 	int claimed;        /* members that have a claim */
 	int failed;         /* members that count towards max-fails */
+	int unneeded;       /* skipped members that had nothing to do */
 	uint8_t *states;    /* by member number; retention may remove the results before the job ends */
 	uint32_t room;
 	char *met; /* cache of the last "needs" condition found to be met; a whole stage shares it */
@@ -197,13 +198,19 @@ mark_changed(struct step *step, struct job *job, const struct change *change, co
 	if (step->actor != ACTOR_LEADER && (step->actor != ACTOR_WORKER || change->kind != CHANGE_CREATE)) {
 		session_by_hand(step, &job->by_hand, "J6", change->path, "changed");
 	} else if (change->kind == CHANGE_CREATE) {
-		if (strcmp(strrchr(change->path, '.'), ".orphans") == 0)
+		const char *word = strrchr(change->path, '.') + 1;
+
+		if (strcmp(word, "orphans") == 0)
 			return;
 		token_is_member(mark->task.token, NULL, &first);
 		for (uint32_t number = first; number <= mark->last; number++) {
 			token_of_member(mark->task.token, number, member.task.token);
-			task_touch(step->audit, &member)->marked_now =
-			    (uint8_t)parse_state(strrchr(change->path, '.') + 1);
+			struct task *task = task_touch(step->audit, &member);
+
+			if (strcmp(word, "unneeded") == 0)
+				task->marked_unneeded = true;
+			else
+				task->marked_now = (uint8_t)parse_state(word);
 		}
 	} else if ((job->phase == JOB_SUBMITTING || job->phase == JOB_ACCEPTED) && !job->by_hand &&
 	    !step_find(step, CHANGE_DELETE, NODE_JOB, mark->queue, UINT32_MAX, strchr(job->name, '/') + 1) &&
@@ -392,6 +399,37 @@ check_mark(struct step *step, const struct task *task)
 		    audit_task_id(task), state_words[task->marked_now]);
 }
 
+/* Returns the result that this transaction creates for a task, or NULL. */
+static const json_t *
+read_result(struct step *step, const struct task *task)
+{
+	const struct node *result =
+	    step_find(step, CHANGE_CREATE, NODE_RESULT, task->key.queue, task->key.seg, task->key.token);
+
+	return result ? record_read(step->audit, &step->txn->changes[result - step->nodes]) : NULL;
+}
+
+/* J6: the mark "unneeded" agrees with the result. Only a worker can create the first such mark of a job. */
+static void
+check_unneeded(struct step *step, struct job *job, const struct task *task)
+{
+	const bool is_skipped = has_ended_now(step, task) && parse_state(task->state) == STATE_SKIPPED;
+	const char *code =
+	    is_skipped ? json_string_value(json_object_get(read_result(step, task), "reason_code")) : NULL;
+	const bool is_unneeded = code && strcmp(code, "NothingToDo") == 0;
+
+	if (is_unneeded && !task->marked_unneeded)
+		finding_fault(step, "J6", "member %s had nothing to do, but is not marked as unneeded",
+		    audit_task_id(task));
+	else if (!is_unneeded && task->marked_unneeded)
+		finding_fault(step, "J6", "member %s is marked as unneeded, but its result does not say so",
+		    audit_task_id(task));
+	else if (is_unneeded && step->actor == ACTOR_LEADER && job->complete && !job->unneeded)
+		finding_fault(step, "J6", "member %s is marked as unneeded, but no member had nothing to do",
+		    audit_task_id(task));
+	job->unneeded += is_unneeded;
+}
+
 static void
 check_member(struct step *step, struct job *job, struct task *task, uint32_t number)
 {
@@ -401,9 +439,12 @@ check_member(struct step *step, struct job *job, struct task *task, uint32_t num
 		member_created(step, job, task, number);
 	if (task->just_deleted && !task->in_tasks)
 		member_deleted(step, job, task, number);
-	if (!job->by_hand)
+	if (!job->by_hand) {
 		check_mark(step, task);
+		check_unneeded(step, job, task);
+	}
 	task->marked_now = 0;
+	task->marked_unneeded = false;
 	if (task->counts_as_running && !task->claims) {
 		task->counts_as_running = false;
 		job->claimed--;
@@ -422,7 +463,9 @@ check_summary(struct step *step, const struct job *job, const struct task *entry
 			finding_fault(step, "J5", "the result of job %s counts %lld members as %s, but the log has %d",
 			    audit_task_id(entry), count, state_words[state], job->counts[state]);
 	}
-	if (parse_state(entry->state) == (job->counts[STATE_DONE] == job->size ? STATE_FAILED : STATE_DONE))
+	/* A job with unneeded members may also fail, because a leader of version 1.0.0 does not know their mark. */
+	if ((parse_state(entry->state) == STATE_FAILED && job->counts[STATE_DONE] == job->size) ||
+	    (parse_state(entry->state) == STATE_DONE && job->counts[STATE_DONE] + job->unneeded != job->size))
 		finding_fault(step, "J5", "job %s ends as %s, although %d of its %d members are done",
 		    audit_task_id(entry), entry->state, job->counts[STATE_DONE], job->size);
 }
@@ -430,17 +473,13 @@ check_summary(struct step *step, const struct job *job, const struct task *entry
 static void
 check_job_result(struct step *step, const struct job *job, const struct task *entry)
 {
-	const struct node *result =
-	    step_find(step, CHANGE_CREATE, NODE_RESULT, entry->key.queue, entry->key.seg, entry->key.token);
-
 	if (job->phase != JOB_ENDED)
 		finding_fault(step, "J5", "job %s ends, but its record is not deleted", audit_task_id(entry));
 	if (job->counts[LIVE_MEMBER])
 		finding_fault(step, "J5", "job %s ends while %d of its members have not ended", audit_task_id(entry),
 		    job->counts[LIVE_MEMBER]);
-	else if (job->complete && result)
-		check_summary(step, job, entry,
-		    json_object_get(record_read(step->audit, &step->txn->changes[result - step->nodes]), "job"));
+	else if (job->complete)
+		check_summary(step, job, entry, json_object_get(read_result(step, entry), "job"));
 }
 
 static void

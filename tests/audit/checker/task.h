@@ -31,6 +31,7 @@ struct task {
 	bool counts_as_running; /* the task counts towards the max-running limit of its job */
 	/* the end state in the mark znode that this transaction creates for this job member, or 0 */
 	uint8_t marked_now;
+	bool marked_unneeded;             /* this transaction also creates the mark "unneeded" for it */
 	bool just_created, just_deleted;  /* the task's znode was created or deleted in this transaction */
 	bool writes;                      /* according to the history, it writes to the ledger */
 	bool asked_once, asked_exclusive; /* the mode that the history shows for its submission */

@@ -215,7 +215,7 @@ result_created(struct step *step, const struct change *change, const struct node
 	task->ended_ms = step->txn->wall_ms;
 	task->ended_zxid = step->txn->zxid;
 	if (step->actor == ACTOR_WORKER && step->worker)
-		worker_count(step, node->queue, strcmp(task->state, "done") == 0);
+		worker_count(step, node->queue, task->state);
 	ledger_ended(step, task, change);
 }
 

@@ -161,12 +161,17 @@ check_count(struct step *step, const struct worker *worker, const json_t *counts
 	const json_t *of_queue = json_object_get(counts, queue);
 	const double done = json_number_value(json_object_get(of_queue, "done"));
 	const double failed = json_number_value(json_object_get(of_queue, "failed"));
+	const double skipped = json_number_value(json_object_get(of_queue, "skipped"));
 	const uint64_t was_done = tally ? tally->done : 0, had_failed = tally ? tally->failed : 0;
+	const uint64_t was_skipped = tally ? tally->skipped : 0;
 
 	if (done != (double)was_done || failed != (double)had_failed)
 		finding_fault(step, "I19",
 		    "the report of %s counts %.0f done and %.0f failed in queue %s, but the log has %llu and %llu",
 		    worker->key, done, failed, queue, (unsigned long long)was_done, (unsigned long long)had_failed);
+	else if (skipped != (double)was_skipped)
+		finding_fault(step, "I19", "the report of %s counts %.0f skipped in queue %s, but the log has %llu",
+		    worker->key, skipped, queue, (unsigned long long)was_skipped);
 }
 
 /* I19: checks the counts in a worker's report against the results that it wrote. */
@@ -290,7 +295,7 @@ worker_changed(struct step *step, const struct change *change, const struct node
 }
 
 void
-worker_count(struct step *step, const char *queue, bool done)
+worker_count(struct step *step, const char *queue, const char *state)
 {
 	struct tally *tally = tally_find(step->worker, queue);
 
@@ -300,8 +305,10 @@ worker_count(struct step *step, const char *queue, bool done)
 		tally->next = step->worker->tallies;
 		step->worker->tallies = tally;
 	}
-	if (done)
+	if (strcmp(state, "done") == 0)
 		tally->done++;
+	else if (strcmp(state, "skipped") == 0)
+		tally->skipped++;
 	else
 		tally->failed++;
 }

@@ -23,7 +23,7 @@ struct live {
 
 struct tally {
 	char queue[QUEUE_NAME_MAX + 1];
-	uint64_t done, failed;
+	uint64_t done, failed, skipped;
 	struct tally *next;
 };
 
@@ -62,6 +62,6 @@ void worker_remove_live(struct step *step, struct worker *worker, uint32_t r);
 /* Checks a change to a worker's registration, its report, or one of its live- znodes. */
 void worker_changed(struct step *step, const struct change *change, const struct node *node);
 /* Counts a result written by step->worker. */
-void worker_count(struct step *step, const char *queue, bool done);
+void worker_count(struct step *step, const char *queue, const char *state);
 void worker_end(struct audit *audit);
 void worker_forget_all(struct audit *audit);

@@ -20,7 +20,10 @@ enum task_source {
  * its name as "field".
  */
 int submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared);
-/* Like submit_prepare(), but returns the new stored form with its priority, hold and key, or NULL. Sets *error. */
+/*
+ * Like submit_prepare(), but also accepts the fields that only a stage may have. Returns the new stored form with its
+ * priority, hold and key, or NULL. Sets *error.
+ */
 json_t *submit_normalize(struct zkq_call *call, const json_t *task, enum task_source source, int *error);
 /*
  * Submits tasks to a queue, in order, and blocks until each has an outcome. Returns a new array with one item for each

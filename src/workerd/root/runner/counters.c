@@ -31,7 +31,8 @@ worker_counters_end(struct worker_counters *counts, const struct attempt *attemp
 void
 worker_counters_collect(const struct worker_counters *counts, struct metrics *metrics)
 {
-	static const enum task_state ends[] = { STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_CANCELLED, STATE_LOST };
+	static const enum task_state ends[] = { STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_CANCELLED, STATE_LOST,
+		STATE_SKIPPED };
 
 	metrics_value(metrics, METRIC_STARTED, (double)counts->started);
 	for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++)

@@ -163,6 +163,14 @@ record_spawn_error(struct attempt *attempt)
 
 /* ---- exit status ---- */
 
+/* A task that has lost a process to the OOM killer may have drawn a wrong conclusion, so its exit is a failure. */
+static bool
+has_nothing_to_do(const struct attempt *attempt)
+{
+	return attempt->spec.skip_on && attempt->outcome.has_exit &&
+	    attempt->outcome.exit_code == attempt->spec.skip_on && !attempt->main.out_of_memory;
+}
+
 static void
 evaluate_exit(struct attempt *attempt)
 {
@@ -179,6 +187,8 @@ evaluate_exit(struct attempt *attempt)
 	outcome->orphans_killed = !verdict && attempt->orphan_count > 0;
 	if (verdict) {
 		attempt_outcome_set(attempt, verdict->state, verdict->reason);
+	} else if (has_nothing_to_do(attempt)) {
+		attempt_outcome_set(attempt, STATE_SKIPPED, END_NOTHING_TO_DO);
 	} else if (status != 0) {
 		attempt_outcome_set(attempt, STATE_FAILED, attempt->main.out_of_memory ? END_OUT_OF_MEMORY : END_NONE);
 	} else if (outcome->orphans_killed && attempt->spec.when.on) {

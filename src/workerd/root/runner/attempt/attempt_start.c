@@ -237,18 +237,19 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 	const struct scratch_directory *directory = attempt->directory;
 	const bool restores = attempt_start_may_pass_on(attempt);
 	const bool checks_shared = attempt->spec.share && attempt->outcome.state == STATE_DONE;
+	/* A stage that had nothing to do returns no files. */
+	const char *const *patterns = attempt->outcome.state == STATE_SKIPPED ? NULL : attempt->spec.returns;
 
 	assert(!attempt->transfer);
-	if (process->error->error || interrupted ||
-	    !(attempt->spec.returns || reads_output || restores || checks_shared))
+	if (process->error->error || interrupted || !(patterns || reads_output || restores || checks_shared))
 		return;
-	const int stager_fd = attempt->spec.returns ? connect_stager(attempt) : 0;
+	const int stager_fd = patterns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,
 	    &(struct transfer_conf){
 		.kind = TRANSFER_COLLECT,
 		.queue = attempt->claim.queue,
 		.confinement = &attempt->confinement,
-		.directory = attempt->spec.returns ? working_directory(attempt) : "/",
+		.directory = patterns ? working_directory(attempt) : "/",
 		.scratch_directory = task_io_setup(attempt->io)->directory,
 		.fds = { [TRANSFER_FEED] = stager_fd,
 		    [TRANSFER_FILE] = task_io_setup(attempt->io)->archive_fd,
@@ -258,7 +259,7 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		.on_done = on_done,
 		.context = attempt,
 		.id = attempt->id,
-		.patterns = attempt->spec.returns,
+		.patterns = patterns,
 		.output_files = { reads_output ? attempt->output_files[0] : NULL,
 		    reads_output ? attempt->output_files[1] : NULL },
 	    });
