@@ -36,8 +36,6 @@ void describe_definition(json_t *task, const char *json, size_t len, int64_t cre
 void describe_attempts(json_t *task, const struct rec_attempt *attempts, int count);
 /* Adds the number of a member of a job as "member". Returns whether the task is one. */
 bool describe_member(json_t *task, const struct task_id *id);
-/* Returns STAGE or STAGE[INDEX], in arena, for the definition of a member, or NULL if it has no label. */
-const char *describe_stage_member(struct arena *arena, const json_t *definition);
 /* Returns a new object with the "size" of a job, the "counts" of its members, and when it "started". */
 json_t *describe_progress(const struct rec_job *job);
 /* Completes the object of describe_live() for the entry of a job, whose state depends on its members. */

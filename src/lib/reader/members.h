@@ -80,3 +80,6 @@ struct member_search {
  * time, so the caller must check the states if they matter.
  */
 int job_members(struct zkq_call *call, struct member_search *search);
+
+/* Returns STAGE or STAGE[INDEX], in arena, for the definition of a member, or NULL if it has no label. */
+const char *job_name_stage_member(struct arena *arena, const json_t *definition);

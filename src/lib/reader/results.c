@@ -28,6 +28,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/parse.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/members.h"
 #include "lib/reader/retry_key.h"
 
 /* Each batch of results waits for round trips, so batches grow from a size for short lists to one for long searches. */
@@ -186,7 +187,7 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 	summary->state = result->outcome.state;
 	summary->has_skipped = result->job && result->job->counts[STATE_SKIPPED] > 0;
 	if (task_state_is_failure(summary->state))
-		summary->stage = describe_stage_member(arena, definition);
+		summary->stage = job_name_stage_member(arena, definition);
 	facts->state = task_state_word(summary->state);
 	facts->is_job = result->job != NULL;
 	facts->name = arena_string(arena, result->name);
