@@ -92,6 +92,8 @@ struct itask {
 	bool final;
 	char needs[2][NAME_MAX_BYTES]; /* the numbers in its conditions needs and needs-any */
 	enum task_state end;           /* in its first result; STATE_WAITING = it has none */
+	bool unneeded;                 /* that result has the reason NothingToDo */
+	bool has_skipped_itself;       /* ... and an exit code */
 	struct itask *touched;         /* next in this transaction */
 	bool is_touched;
 	UT_hash_handle hh, hh_serial;
@@ -1233,7 +1235,8 @@ job_skips(const struct invariant *invariant, const struct itask *task)
 		all_skipped &= member->end == STATE_SKIPPED;
 	if (task == job->entry)
 		return all_skipped;
-	return lacks_needs(task) || (!task->final && job->max_fails >= 0 && count_failures(job) > job->max_fails);
+	return task->has_skipped_itself || lacks_needs(task) ||
+	    (!task->final && job->max_fails >= 0 && count_failures(job) > job->max_fails);
 }
 
 static bool
@@ -1296,6 +1299,7 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 {
 	struct arena arena = { 0 };
 	int counts[STATES] = { 0 };
+	int unneeded = 0;
 	struct record record;
 	const char *why;
 
@@ -1304,19 +1308,26 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 		return;
 	}
 	task->end = record.result.outcome.state;
+	task->unneeded = record.result.outcome.reason_code == END_NOTHING_TO_DO;
+	task->has_skipped_itself = task->unneeded && record.result.outcome.has_exit;
 	if (task->name.job) {
 		const struct rec_job *told = record.result.job;
 
 		for (const struct itask *member = task->job->members; member; member = member->next_member) {
 			counts[member->end]++;
+			unneeded += member->unneeded;
 			if (told && member->end > STATE_DONE &&
 			    !has_number(told->members[member->end] ? told->members[member->end] : "", member->number))
 				invariant_break(invariant, "the result of job %s omits %s", task->key, member->key);
 		}
 		if (!told || memcmp(counts, told->counts, sizeof counts) != 0 ||
-		    (task->end == STATE_DONE && counts[STATE_DONE] != told->size) ||
-		    (task->end == STATE_FAILED && counts[STATE_DONE] == told->size) || find_job_record(invariant, task))
+		    (task->end == STATE_DONE && counts[STATE_DONE] + unneeded != told->size) ||
+		    (task->end == STATE_FAILED && counts[STATE_DONE] + unneeded == told->size) ||
+		    task->unneeded != (task->end == STATE_DONE && unneeded > 0) || find_job_record(invariant, task))
 			invariant_break(invariant, "the result of job %s is not true: %s", task->key, blob->data);
+		if (unneeded && task->end != STATE_DONE && task->end != STATE_CANCELLED && !count_failures(task->job))
+			invariant_break(invariant, "job %s had nothing to do, and is not done: %s", task->key,
+			    blob->data);
 	}
 	arena_free(&arena);
 }

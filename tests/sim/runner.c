@@ -75,6 +75,7 @@ struct message {
 	char inc[INC_MAX + 1];
 	char ends[64];    /* START: see user_submit_fields() */
 	int64_t limit_ms; /* START: time limit of the task; 0 = none */
+	int skip_on;      /* START: the field of the task; 0 = none */
 };
 
 static struct message *
@@ -659,7 +660,7 @@ look_at_room(const struct runner *runner)
 }
 
 static void
-start(struct runner *runner, const struct effect *effect, int64_t limit_ms, const char *ends)
+start(struct runner *runner, const struct effect *effect, int64_t limit_ms, int skip_on, const char *ends)
 {
 	struct cluster *cluster = runner->cluster;
 	struct agenda *agenda = &cluster->agenda;
@@ -714,6 +715,10 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 		attempt->outcome.state = STATE_FAILED;
 		attempt->outcome.exit_code = cluster->conf.broken_exit ? cluster->conf.broken_exit : 127;
 	}
+	if (skip_on && attempt->outcome.has_exit && attempt->outcome.exit_code == skip_on) {
+		attempt->outcome.state = STATE_SKIPPED;
+		attempt->outcome.reason_code = END_NOTHING_TO_DO;
+	}
 	look_at_room(runner);
 	if (invariant_started(cluster->invariant, &attempt->claim, attempt->exclusive) > 1)
 		reached(cluster, REACHED_OVERLAP);
@@ -759,7 +764,7 @@ obey(void *context, void *object, uint64_t arg)
 			thaw_attempt(runner, attempt, &effect->thaw.lease);
 		break;
 	case FX_START:
-		start(runner, effect, message->limit_ms, message->ends);
+		start(runner, effect, message->limit_ms, message->skip_on, message->ends);
 		break;
 	case FX_KILL:
 		attempt = find(runner, effect->kill.n);
@@ -825,7 +830,9 @@ runner_effect(struct runner *runner, const struct effect *effect)
 	if (effect->kind == FX_START) {
 		char *text = strndup(effect->start.task ? effect->start.task : "", effect->start.task_len);
 		const char *limit = strstr(need(text), "\"time_limit\":"), *ends = strstr(text, "\"ends\":\"");
+		const char *skip_on = strstr(text, "\"skip_on\":");
 
+		message->skip_on = skip_on ? atoi(skip_on + strlen("\"skip_on\":")) : 0;
 		message->limit_ms = limit ? (int64_t)(strtod(limit + strlen("\"time_limit\":"), NULL) * 1000) : 0;
 		invariant_text(runner->cluster->invariant, &effect->start.claim, text);
 		invariant_begins(cluster->invariant, &effect->start.claim, ensemble_time_ms(cluster->ensemble));

@@ -363,6 +363,31 @@ START_TEST(killed_orphans_are_remembered_until_the_job_ends)
 }
 END_TEST
 
+/*
+ * The first member has nothing to do. The leader is lost before or after that, and a later member keeps the job alive
+ * until another one leads. The start deadline of the job passes meanwhile, and must not expire it.
+ */
+START_TEST(a_job_with_nothing_to_do_is_done)
+{
+	const bool has_failure = _i >= 6;
+	char job[500], by[25];
+
+	begin(1, 4, 1);
+	time_write(ensemble_time_ms(cluster->ensemble) + 50000, by);
+	snprintf(job, sizeof job,
+	    "{'start_by':'%s','stages':[{'numbers':'1','task':{'skip_on':99,'retries':3,'ends':'99,0'}},"
+	    "{'numbers':'301-302','task':{'needs':'1'}},{'numbers':'303','task':{'needs':'301-302'}},"
+	    "{'numbers':'601','task':{'needs_any':'303','start_in':120,%s}}]}",
+	    by, has_failure ? FAILS : SUCCEEDS);
+	user_submit_job(s1, job);
+	story_run_ms(story, _i % 2 ? 500 : 60000);
+	strike(_i / 2 % 3);
+	story_run_ms(story, 120000);
+	end_with(has_failure ? "failed skipped skipped skipped skipped failed"
+			     : "done skipped skipped skipped skipped done");
+}
+END_TEST
+
 /* The parent of the marks has been deleted by hand: the worker, or the leader that cancels, creates it again. */
 START_TEST(marks_get_their_parent_back)
 {
@@ -400,6 +425,7 @@ story_job(void)
 	tcase_add_loop_test(tcase, results_are_kept_for_their_receiver, 0, 3);
 	tcase_add_test(tcase, unsuccessful_results_are_kept_for_a_final_receiver);
 	tcase_add_loop_test(tcase, killed_orphans_are_remembered_until_the_job_ends, 0, 3);
+	tcase_add_loop_test(tcase, a_job_with_nothing_to_do_is_done, 0, 8);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);
 	tcase_add_loop_test(tcase, jobs_wait_for_each_other, 0, 3);

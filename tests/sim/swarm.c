@@ -446,6 +446,7 @@ swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, str
 		swarm->weights[WORK_SUBMIT_AFTER] = 25;
 	draw_pauses(&swarm->conf);
 	swarm->jobs = !calm && one_in(3);
+	swarm->skips = seed % 4 == 2; /* not drawn, so that the other seeds keep their histories */
 	if (mode == SWARM_LIBRARY)
 		make_library(swarm);
 	if (mode == SWARM_ANY && seed % ALERTS_PERIOD == ALERTS_SEED)

@@ -121,6 +121,7 @@ struct swarm {
 	bool needs;    /* slots, resources, places, limits */
 	bool is_long;  /* hours with few actions and faults, for the rules of alerts */
 	bool jobs;     /* some submits are jobs */
+	bool skips;    /* some stages of jobs have skip_on */
 };
 
 void swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, struct swarm *swarm);

@@ -90,6 +90,9 @@ submit_job(struct chaos *chaos, struct rng *rng, struct actor *actor, const char
 
 		ADD(job, "%s{'numbers':'%d-%d','task':{'job_files':%s%s%s", i ? "," : "", next, next + count - 1,
 		    odds(rng, 30) ? "true" : "false", chaos->swarm.classes ? classes[pick(rng, 0, 3)] : "", asks);
+		/* Some stages have nothing to do, at once or after a failure. */
+		if (chaos->swarm.skips && count == 1 && chaos->tasks % 2 == 1)
+			ADD(job, ",'skip_on':99,'ends':'%s'", chaos->tasks % 4 == 1 ? "1,99" : "99");
 		if (i > 0 && i == stages - 1 && odds(rng, 40))
 			ADD(job, ",'final':true");
 		else if (i > 0 && odds(rng, 70))

@@ -47,6 +47,7 @@ struct known_task {
 	const struct operation *backfill; /* the call that has submitted it with a range, or NULL */
 	int retry_calls;                  /* calls of task.retry that name it, less those that reported no new task */
 	enum task_state end;              /* in its first result; STATE_WAITING = it has none */
+	bool is_unneeded;                 /* that result is skipped, because there was nothing to do */
 	int64_t accepted_zxid;            /* for a member, that of its job; 0 = not accepted */
 	int64_t ended_zxid;
 	int64_t hold_request_zxids[2]; /* of the last two requests to hold or release it, the newer one first */

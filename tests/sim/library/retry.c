@@ -72,6 +72,9 @@ retry_on_done(struct library *library, const struct known_task *job)
 				continue;
 			const struct known_task *member = find_last_version(library, job, first->number);
 
+			/* Only the last try can decide that there is nothing to do. */
+			if (member->is_unneeded && member->job == job)
+				continue;
 			if (member->end != STATE_DONE || (waits && member->ended_zxid < input_zxid))
 				VIOLATION(library, "job %s is done with a stale or missing result of %s", job->id,
 				    member->id);
@@ -91,7 +94,8 @@ retry_on_assigned(struct library *library, const struct known_task *task, const 
 	if (!has_condition(task, CONDITION_FINAL) || claim->job_failed)
 		return;
 	EACH_KNOWN_TASK (library, other)
-		if (other->job == job && !has_condition(other, CONDITION_FINAL) && other->end > STATE_DONE)
+		if (other->job == job && !has_condition(other, CONDITION_FINAL) && other->end > STATE_DONE &&
+		    !other->is_unneeded)
 			VIOLATION(library, "the claim of %s does not show the failure of %s", task->id, other->id);
 }
 

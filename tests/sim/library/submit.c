@@ -110,6 +110,9 @@ act_submit_job(struct library *library, struct program *program, struct rng *rng
 		json_object_update_new(add_value(tasks, draw_task(rng)),
 		    make_json("{'label':'%s','%s':['%s']}", i == 1 ? "second" : "third",
 			odds(rng, 50) ? "after" : "after_any", i == 1 ? "first" : "second"));
+	/* The simulated commands mostly fail with this code, so such a stage often has nothing to do. */
+	if (library->chaos->swarm.skips && json_array_size(tasks) > 1)
+		put_int(json_array_get(tasks, 1), "skip_on", 1);
 	if (odds(rng, 25))
 		put_bool(add_value(tasks, draw_task(rng)), "final", true);
 	if (odds(rng, 30))

@@ -136,6 +136,8 @@ on_result_changed(struct library *library, const struct txn *txn, const struct c
 	if (!task->end && change->blob &&
 	    record_decode(&arena, REC_RESULT, change->blob->data, change->blob->len, &record, &why)) {
 		task->end = record.result.outcome.state;
+		task->is_unneeded =
+		    task->end == STATE_SKIPPED && record.result.outcome.reason_code == END_NOTHING_TO_DO;
 		task->ended_zxid = txn->zxid;
 		if (task->end == STATE_DONE)
 			retry_on_done(library, task);
