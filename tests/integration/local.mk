@@ -134,6 +134,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_arrays.py \
 	%D%/jobs/test_ids.py \
 	%D%/jobs/test_rolling.py \
+	%D%/jobs/test_skip_on.py \
 	%D%/jobs/test_stage_names.py \
 	%D%/library/__init__.py \
 	%D%/library/test_c_programs.py \
@@ -207,6 +208,7 @@ EXTRA_DIST += \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
 	%D%/versions/test_options.py \
+	%D%/versions/test_skip_on.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \

@@ -188,3 +188,14 @@ class Jobs(unittest.TestCase):
             choose(page, "again", "again", "members)")
             confirm(page)
             take_outcome(page, "submitted.")
+
+    @stories.slow
+    def test_nothing_to_do(self):
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            pipeline = pathlib.Path(cluster.folder, "p.yaml")
+            pipeline.write_text(
+                "stages:\n  check: {shell: exit 99, skip-on: 99}\n  load: {after: check, shell: touch a, return: a}\n"
+            )
+            job = submit_and_wait(cluster, "--file=%s" % pipeline)
+            page.visit("/job/" + job, "Nothing to do for check, load")
+            page.visit("/task/%s_1" % job, "skipped: nothing to do")

@@ -10,7 +10,9 @@ import dataclasses
 import itertools
 
 # command takes a tree, and returns what it writes, in which None deletes a path; or it returns None if it fails.
+# It returns NOTHING_TO_DO if it exits with the code of its skip-on.
 Task = collections.namedtuple("Task", "name command send returns receive")
+NOTHING_TO_DO = "nothing to do"
 Done = collections.namedtuple("Done", "task sent result submitted")
 Write = collections.namedtuple("Write", "task submitted contents")
 # refusal is the reason, or None.
@@ -88,7 +90,7 @@ def merge(sources):
 
 
 def execute(task, sent, sources, now):  # 1
-    """Returns a Done, or None if the command fails."""
+    """Returns a Done, NOTHING_TO_DO, or None if the command fails."""
     given = merge(sources)
     for path, contents in sent.items():
         if path not in given or not given[path].writes:
@@ -96,8 +98,8 @@ def execute(task, sent, sources, now):  # 1
         elif given[path].base is not None and contents not in given[path].states:  # 7
             raise Refused(OTHER_VERSION)
     writes = task.command(without_deleted({path: version.contents for path, version in given.items()}))
-    if writes is None:
-        return None
+    if writes in (None, NOTHING_TO_DO):
+        return writes
     for path, contents in writes.items():
         old = given.get(path, Version(None))
         given[path] = Version(old.base, (*old.writes, Write(task.name, now, contents)))
@@ -133,17 +135,23 @@ class Run:
 
     def execute(self):
         """Returns whether the job succeeds."""
+        skipped = set()
         for task in self.tasks:
+            if skipped & set(task.receive):
+                skipped.add(task.name)
             if task.name in self.done or not self.done.keys() >= set(task.receive):
                 continue
             try:
-                if done := execute(
-                    task, self.sent[task.name], [self.done[name] for name in task.receive], self.directory.now
-                ):
-                    self.done[task.name] = done
+                sources = [self.done[name] for name in task.receive]
+                done = execute(task, self.sent[task.name], sources, self.directory.now)
             except Refused as error:
                 self.refusal = str(error)
-        return self.done.keys() >= self.sent.keys()
+                continue
+            if done == NOTHING_TO_DO:
+                skipped.add(task.name)
+            elif done:
+                self.done[task.name] = done
+        return self.done.keys() | skipped >= self.sent.keys()
 
     def list_final(self):  # 3
         return [self.done[name] for name in self.sent if name in self.done and name not in self.received]

@@ -69,6 +69,7 @@ def cases():
             "mode": st.sampled_from(["run", *RETRIES, "receive", "get"]),
             "yesterday": st.booleans(),
             "broken": st.integers(0, 2),
+            "empty": st.sampled_from([None, None, None, "s0", "s1", "s2"]),  # the stage that has nothing to do today
             "follows": st.booleans(),
             "force": st.booleans(),
             "edits": st.lists(st.tuples(st.sampled_from(["append", "append", "remove", "move"]), paths), max_size=2),
@@ -134,14 +135,16 @@ class Story:
         # Within one tick of the kernel's clock, a worker cannot see that a file was rewritten with its old contents.
         tick = "touch t; until [ u -nt t ]; do touch u; done; rm t u"
         self.scripts[name] = "test ! -e %s; %s; %s" % (broken, tick, to_shell(operations))
+        empty = self.trial.directory / ("empty-" + name)
+        self.scripts[name] += "; test ! -e %s || exit 99" % empty
         returns = self.case["tasks"][0 if self.case["mode"] == "get" else number]["return"]
-        return contract.Task(
-            name,
-            lambda tree: None if broken.exists() else perform(operations, tree),
-            spec["send"],
-            returns,
-            ["s%d" % source for source in sources],
-        )
+
+        def command(tree):
+            if broken.exists():
+                return None
+            return contract.NOTHING_TO_DO if empty.exists() else perform(operations, tree)
+
+        return contract.Task(name, command, spec["send"], returns, ["s%d" % source for source in sources])
 
     def describe(self, tasks, edits=()):
         """Returns the arguments that submit the tasks. A command that precedes them stands in for the user."""
@@ -163,6 +166,7 @@ class Story:
                 "return": task.returns,
                 "receive": task.receive,
                 "after": ["user"] * bool(edits),
+                "skip-on": 99 * (task.name == self.case["empty"]),
             }
             stages[task.name] = {key: value for key, value in fields.items() if value}
         (self.local / "p.yaml").write_text("---\n" + json.dumps({"stages": stages}))
@@ -265,6 +269,9 @@ class Story:
         if self.case["yesterday"]:
             self.run(self.tasks)
             self.done.clear()
+        if self.case["empty"] in self.scripts and len(self.tasks) > 1 and self.case["mode"] != "receive":
+            self.trial.note("nothing to do")
+            (self.trial.directory / ("empty-" + self.case["empty"])).touch()
         if self.case["mode"] == "run":
             self.run(self.tasks, self.edits)
         elif self.case["mode"] == "receive":

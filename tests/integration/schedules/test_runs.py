@@ -179,6 +179,19 @@ class Runs(unittest.TestCase):
         """Compares random backfills, some of which are still unfinished, with the log that their tasks write."""
         script = 'cd "$0"; sleep 0.1; [ $ZKQ_DATE != 2025-11-02 ] && echo $ZKQ_DATE >>log'
         self.zkq("cron", "set", "load", *daily(2), "--", "sh", "-c", script, self.client.directory)
+        self.check_random_backfills()
+
+    def test_days_with_nothing_to_do_count_as_done(self):
+        """The same for a pipeline. On two of the days, its first stage logs the date and skips the failing load."""
+        check = "case $ZKQ_DATE in *-01 | *-04) echo $ZKQ_DATE >>log; exit 99 ;; esac"
+        load = "case $ZKQ_DATE in *-03 | *-05) echo $ZKQ_DATE >>log ;; *) false ;; esac"
+        stages = {"check": {"shell": check, "skip-on": 99}, "load": {"shell": load, "after": "check"}}
+        self.client.write("p.yaml", json.dumps({"chdir": self.client.directory, "stages": stages}))
+        self.zkq("cron", "set", "load", *daily(2), "--file=p.yaml")
+        self.check_random_backfills()
+        self.assertIn(["2025-11-04"], self.logged())
+
+    def check_random_backfills(self):
         rng = random.Random(1)
         codes = set()
         for _ in range(12):
