@@ -16,7 +16,10 @@ struct queue;
 struct task;
 struct worker;
 
-/* What a queue holds. Slots are in thousandths. Prefetched tasks and tasks on lost workers are left out. */
+/*
+ * The share of the cluster that a queue's tasks use. Slots are counted in thousandths. Prefetched tasks and tasks on
+ * lost workers are left out.
+ */
 struct queue_share {
 	int64_t slots;         /* taken by its tasks on all workers */
 	int64_t service_slots; /* the part of slots that its services take */
@@ -28,7 +31,10 @@ struct queue_share {
 	 */
 	double held;
 	const char *resource; /* the resource that "held" refers to, such as "gpu"; NULL = the slots */
-	/* Its weight as a fraction of the weights of all contested queues. It gets more if others need less. */
+	/*
+	 * The share that is due to the queue: its weight, divided by the sum of the weights of all contested queues.
+	 * The queue can hold more than this if other queues need less.
+	 */
 	double due;
 };
 

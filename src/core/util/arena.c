@@ -21,6 +21,8 @@
 #define ARENA_BLOCK_SIZE 16384 /* fits the plan of a typical step; 0 = one block per allocation */
 #endif
 #define ALIGNMENT _Alignof(max_align_t)
+/* The first capacity in arena_reserve(). An outgrown array stays in the arena, so growing should be rare. */
+#define INITIAL_ELEMENTS 16
 
 struct arena_block {
 	struct arena_block *next;
@@ -53,6 +55,20 @@ arena_alloc(struct arena *arena, size_t size)
 	size_t aligned = (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
 	block->used = aligned < block->size - block->used ? block->used + aligned : block->size;
 	return is_large ? memory : memset(memory, 0, size);
+}
+
+void *
+arena_reserve(struct arena *arena, void *elements, int count, int *room, size_t size)
+{
+	assert(count >= 0 && count <= *room);
+	if (count < *room)
+		return elements;
+	*room = *room * 2 + INITIAL_ELEMENTS;
+	void *larger = arena_alloc(arena, (size_t)*room * size);
+
+	if (count > 0)
+		memcpy(larger, elements, (size_t)count * size);
+	return larger;
 }
 
 char *

@@ -24,6 +24,11 @@ struct arena_mark {
 
 /* Returns zeroed memory, aligned for any type and valid until arena_reset() or arena_free(). Never fails. */
 void *arena_alloc(struct arena *arena, size_t size);
+/*
+ * Makes room for one more element of size bytes in an array that has count elements and a capacity of *room. Returns
+ * the array, which is a larger copy in the arena if it was full. elements may be NULL while *room is 0.
+ */
+void *arena_reserve(struct arena *arena, void *elements, int count, int *room, size_t size);
 /* Copies len bytes of data and appends a NUL. data may be NULL when len is 0. */
 char *arena_copy(struct arena *arena, const void *data, size_t len);
 /* Copies a string into the arena. Returns NULL if string is NULL. */

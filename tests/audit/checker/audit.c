@@ -246,7 +246,7 @@ audit_change(struct step *step, const struct change *change, const struct node *
 	case NODE_JOB:
 	case NODE_JOB_DATA:
 	case NODE_MARK:
-		job_changed(step, change, node);
+		job_check_change(step, change, node);
 		break;
 	case NODE_INBOX_TASK:
 	case NODE_MOVED_TASK:

@@ -220,7 +220,7 @@ mark_changed(struct step *step, struct job *job, const struct change *change, co
 }
 
 void
-job_changed(struct step *step, const struct change *change, const struct node *node)
+job_check_change(struct step *step, const struct change *change, const struct node *node)
 {
 	struct job *job = get_job(step->audit, node->queue, node->task.token);
 

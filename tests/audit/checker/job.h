@@ -21,7 +21,7 @@
 #include "tests/audit/checker/task.h"
 
 /* Checks a change to jobs/<job>, to jobs/<job>.data or to a mark. */
-void job_changed(struct step *step, const struct change *change, const struct node *node);
+void job_check_change(struct step *step, const struct change *change, const struct node *node);
 /* Marks the job as abandoned, because the session that owned its ephemeral jobs/<job> has ended. */
 void job_abandon(struct audit *audit, const struct node *node);
 /* Returns true if the leader may delete the task without a result, because its job was never accepted. */
