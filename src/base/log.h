@@ -47,7 +47,10 @@ enum log_format log_get_format(void);
 /* Parses "text" or "json". Returns false for any other text. */
 bool log_format_parse(const char *text, enum log_format *format);
 
-/* A sink receives each message, without time, level or newline, in place of stderr. Setting NULL restores stderr. */
+/*
+ * A sink lets a test read the log. It receives each message, without time, level or newline, in place of stderr.
+ * Setting NULL restores stderr.
+ */
 typedef void log_sink_fn(void *context, enum log_level level, const char *line);
 void log_set_sink(log_sink_fn *sink, void *context);
 

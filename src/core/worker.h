@@ -67,8 +67,7 @@ struct worker_view {
 	const char *unhealthy_reason; /* why the worker takes no new tasks; NULL = healthy. Valid until the next step */
 	/* numbers of tasks; ending: the process has exited, but the result is not stored yet */
 	int slots, running, unstarted, ending;
-	int services; /* running tasks that are services (always restarted) */
-	uint64_t started_total, finished_total, returned_total, revoked_total;
+	int services;          /* running tasks that are services (always restarted) */
 	int64_t kill_by_ms;    /* when the lease ends unless it is renewed (core/model/lease.h) */
 	struct histogram wait; /* latency from first seeing a claim until its start */
 };

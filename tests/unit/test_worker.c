@@ -456,7 +456,6 @@ START_TEST(registers_starts_finishes)
 	ck_assert_ptr_nonnull(effect(FX_FORGET));
 	ck_assert_uint_eq(effect(FX_FORGET)->kill.n, 1);
 	worker_view(worker, &view);
-	ck_assert_uint_eq(view.finished_total, 1);
 	ck_assert_int_eq(view.running + view.unstarted + view.ending, 0);
 }
 END_TEST

@@ -40,4 +40,5 @@ enum crontab_kind {
 
 /* Parses one line without its newline, and sets table->notes. The strings of *entry live until crontab_free(). */
 enum crontab_kind crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry *entry);
+/* Frees a table. zkq cron import keeps its only table until it exits, so only tests call this. */
 void crontab_free(struct crontab *table);

@@ -194,7 +194,6 @@ claim_revoked(struct worker *worker, struct claim *claim)
 {
 	/* A running attempt must end first, and a transaction in flight still points to its claims. */
 	assert(claim->state != CLAIM_RUNNING && claim->state != CLAIM_DOOMED && claim->state != CLAIM_LEAVING);
-	worker->total.revoked++;
 	claim_remove_vanished(worker, claim);
 }
 

@@ -354,15 +354,8 @@ finish_applied(struct worker *worker)
 
 	assert(!finish->busy && worker->claims.in_state[CLAIM_LEAVING] == finish->count);
 	finish_resolve(finish, &worker->resolved);
-	for (int i = 0; i < finish->count; i++) {
-		struct claim *claim = finish->items[i];
-
-		if (claim->leave == LEAVE_RETURN)
-			worker->total.returned++;
-		else
-			worker->total.finished++;
-		claim_remove(worker, claim);
-	}
+	for (int i = 0; i < finish->count; i++)
+		claim_remove(worker, finish->items[i]);
 	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
 	range_apply_finish(worker, true);
 	finish->count = 0;

@@ -51,7 +51,6 @@ handle_missing_claim(struct worker *worker, struct claim *claim)
 		 */
 		claim_kill(worker, claim, END_REVOKED, STATE_LOST, 0);
 		claim_move(worker, claim, CLAIM_DOOMED);
-		worker->total.revoked++;
 		break;
 	case CLAIM_OVER:
 	case CLAIM_QUARANTINED:

@@ -129,7 +129,6 @@ start_claim(struct worker *worker, struct claim *claim)
 	claim->started_ms = worker->report.started_ms = worker->now_ms;
 	claim_move(worker, claim, CLAIM_RUNNING);
 	health_starting(worker, claim->node.n);
-	worker->total.started++;
 	histogram_add(&worker->wait, worker->now_ms - claim->seen_ms);
 	PLAN_DEBUG(worker->plan, "task %s: started, attempt %u", claim_id(worker, claim), claim->node.run);
 }

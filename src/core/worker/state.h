@@ -167,8 +167,5 @@ struct worker {
 	bool exited;
 	struct recovery recovery;
 
-	struct {
-		uint64_t started, finished, returned, revoked;
-	} total;
 	struct histogram wait; /* time from first listing a claim until its start */
 };

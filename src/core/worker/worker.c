@@ -110,10 +110,6 @@ worker_view(const struct worker *worker, struct worker_view *view)
 	for (int i = 0; i < worker->claims.count; i++)
 		view->services +=
 		    worker->claims.list[i]->state == CLAIM_RUNNING && claim_is_service(worker->claims.list[i]);
-	view->started_total = worker->total.started;
-	view->finished_total = worker->total.finished;
-	view->returned_total = worker->total.returned;
-	view->revoked_total = worker->total.revoked;
 	view->kill_by_ms = worker->lease.kill_by_ms;
 	view->wait = worker->wait;
 }

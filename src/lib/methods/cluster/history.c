@@ -14,8 +14,6 @@
 #include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
 
-#define MINUTE_MS 60000
-
 struct history_reader {
 	const struct zkq_call *call;
 	const char *queue; /* NULL = all that the caller may read */
