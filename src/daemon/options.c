@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/complete.h"
+#include "base/connection_rows.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
@@ -54,47 +55,12 @@ check_root(const char *text)
 }
 
 const struct option_row daemon_zk_rows[] = {
-	{ .letter = 'z',
-	    .name = "zk",
-	    .argument = "HOSTS",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.zk,
-	    .preset = "127.0.0.1:2181",
-	    .env = "ZKQ_ZK",
-	    .section = "zookeeper",
-	    .check = check_zk,
-	    .help = "ZooKeeper servers, separated by commas" },
-	{ .name = "root",
-	    .argument = "PATH",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.root,
-	    .preset = "/zkq",
-	    .env = "ZKQ_ROOT",
-	    .section = "zookeeper",
-	    .check = check_root,
-	    .last_wins = true,
-	    .help = "root znode" },
-	{ .name = "auth-file",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.auth_file,
-	    .env_instead = "ZKQ_AUTH",
-	    .section = "zookeeper",
+	{ ROW_ZK, .into = &settings.zk, .check = check_zk },
+	{ ROW_ROOT, .into = &settings.root, .check = check_root },
+	{ ROW_AUTH_FILE, .into = &settings.auth_file,
 	    .help = "access key file with lines digest:NAME:SECRET (default: $ZKQ_AUTH, else /etc/zkq/keys)" },
-	{ .name = "kerberos-service",
-	    .argument = "NAME",
-	    .kind = OPTION_TEXT,
-	    .into = &daemon_options.kerberos_service,
-	    .section = "zookeeper",
-	    .check = kerberos_check_service,
-	    .last_wins = true,
-	    .help = "authenticate with Kerberos to this service, usually zookeeper" },
-	{ .name = "kerberos-keytab",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &daemon_options.kerberos_keytab,
-	    .section = "zookeeper",
-	    .help = "keytab for Kerberos (default: the ticket cache)" },
+	{ ROW_KERBEROS_SERVICE, .into = &daemon_options.kerberos_service, .check = kerberos_check_service },
+	{ ROW_KERBEROS_KEYTAB, .into = &daemon_options.kerberos_keytab },
 	{ 0 },
 };
 
@@ -117,13 +83,7 @@ const struct option_row daemon_common_rows[] = {
 	    .live = true,
 	    .last_wins = true,
 	    .help = "text, or json for one object per line" },
-	{ .letter = 'c',
-	    .name = "config",
-	    .argument = "FILE",
-	    .kind = OPTION_CONFIG,
-	    .into = &settings.config,
-	    .env = "ZKQ_CONFIG",
-	    .help = "read only this configuration file; see zkq.conf(5)" },
+	{ ROW_CONFIG, .into = &settings.config },
 	{ .name = "check-config",
 	    .kind = OPTION_FLAG,
 	    .into = &daemon_options.check,

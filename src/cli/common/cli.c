@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/conf.h"
+#include "base/connection_rows.h"
 #include "base/exit_codes.h"
 #include "base/help.h"
 #include "base/members.h"
@@ -42,15 +43,7 @@ static bool accepted;        /* tasks were accepted, so repeating the command wo
 static const char *location; /* see cli_set_location() */
 
 const struct option_row connection_options[] = {
-	{ .letter = 'z',
-	    .name = "zk",
-	    .argument = "HOSTS",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.zk,
-	    .preset = "127.0.0.1:2181",
-	    .env = "ZKQ_ZK",
-	    .section = "zookeeper",
-	    .help = "ZooKeeper servers, HOST[:PORT],...[/CHROOT]" },
+	{ ROW_ZK, .into = &settings.zk },
 	{ .name = "url",
 	    .argument = "URL",
 	    .kind = OPTION_TEXT,
@@ -66,35 +59,11 @@ const struct option_row connection_options[] = {
 	    .into = &settings.ca_file,
 	    .section = "client",
 	    .help = "certificates to trust for --url (default: $SSL_CERT_FILE, or those of the system)" },
-	{ .name = "root",
-	    .argument = "PATH",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.root,
-	    .preset = "/zkq",
-	    .env = "ZKQ_ROOT",
-	    .section = "zookeeper",
-	    .last_wins = true,
-	    .help = "root znode" },
-	{ .name = "auth-file",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.auth_file,
-	    .env_instead = "ZKQ_AUTH",
-	    .section = "zookeeper",
+	{ ROW_ROOT, .into = &settings.root },
+	{ ROW_AUTH_FILE, .into = &settings.auth_file,
 	    .help = "access key file (default: $ZKQ_AUTH, or the files in ~/.config/zkq/keys and /etc/zkq/keys)" },
-	{ .name = "kerberos-service",
-	    .argument = "NAME",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.kerberos_service,
-	    .section = "zookeeper",
-	    .last_wins = true,
-	    .help = "authenticate with Kerberos to this service, usually zookeeper" },
-	{ .name = "kerberos-keytab",
-	    .argument = "FILE",
-	    .kind = OPTION_TEXT,
-	    .into = &settings.kerberos_keytab,
-	    .section = "zookeeper",
-	    .help = "keytab for Kerberos (default: the ticket cache)" },
+	{ ROW_KERBEROS_SERVICE, .into = &settings.kerberos_service },
+	{ ROW_KERBEROS_KEYTAB, .into = &settings.kerberos_keytab },
 	{ .name = "timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -105,13 +74,7 @@ const struct option_row connection_options[] = {
 	    .section = "client",
 	    .last_wins = true,
 	    .help = "how long to wait for ZooKeeper and, if given explicitly, for tasks" },
-	{ .letter = 'c',
-	    .name = "config",
-	    .argument = "FILE",
-	    .kind = OPTION_CONFIG,
-	    .into = &settings.config,
-	    .env = "ZKQ_CONFIG",
-	    .help = "read only this configuration file" },
+	{ ROW_CONFIG, .into = &settings.config },
 	{ 0 },
 };
 
