@@ -3,7 +3,6 @@
 #include "hooks.h"
 
 #include <jansson.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <utlist.h>
@@ -12,9 +11,8 @@
 #include "codec/path.h"
 #include "codec/signature.h"
 #include "core/leader/reported.h"
+#include "core/model/notification.h"
 #include "core/model/task_end.h"
-
-#define OMITTED "{\"event\":\"omitted\",\"count\":"
 
 struct decoded {
 	struct decoded *next;
@@ -35,13 +33,31 @@ struct check {
 	bool jumped;              /* the servers' clock has jumped */
 };
 
+/* Returns the first of the JSON Lines of some events as a new value, or NULL if that line is invalid. */
+static json_t *
+parse_event(const char *lines)
+{
+	return json_loadb(lines, strcspn(lines, "\n"), JSON_ALLOW_NUL, NULL);
+}
+
+static bool
+is_event(const json_t *event, const char *name)
+{
+	const char *actual = json_string_value(json_object_get(event, "event"));
+
+	return actual && strcmp(actual, name) == 0;
+}
+
 int64_t
 hooks_count_events(const char *input)
 {
 	int64_t count = 0;
 
-	for (const char *line = input; *line; line = strchr(line, '\n') + 1)
-		count += strncmp(line, OMITTED, strlen(OMITTED)) == 0 ? atoll(line + strlen(OMITTED)) : 1;
+	for (const char *line = input; *line; line = strchr(line, '\n') + 1) {
+		json_auto_t *event = parse_event(line);
+
+		count += is_event(event, "omitted") ? json_integer_value(json_object_get(event, "count")) : 1;
+	}
 	return count;
 }
 
@@ -90,13 +106,15 @@ hooks_of(struct check *check, const struct node *node)
 
 	if (deleted && deleted->old && deleted->old->len)
 		return decode(check, deleted->old, REC_TASK, &record) ? record.task.hooks : NULL;
-	if (!deleted || !token_is_batch(node->task.token, token, &index))
+	if (!deleted || !token_is_batch(node->task.token, token, &index) || index >= MULTI_TASKS_MAX)
 		return NULL;
 	const struct blob *batch = find_blob(check, node_batch(node->queue, node->seg, token));
-	if (!batch || (!strstr(batch->data, "\"on_") && !strstr(batch->data, "\"notify\"")) ||
-	    !decode(check, batch, REC_BATCH, &record) || (int)index >= record.batch.count)
+	const char *why;
+
+	if (!batch || !batch_decode(&check->arena, batch->data, batch->len, (int)index, 1, &record.batch, &why) ||
+	    record.batch.count == 0)
 		return NULL;
-	return record.batch.tasks[index].hooks;
+	return record.batch.tasks[0].hooks;
 }
 
 static void
@@ -132,14 +150,16 @@ find_znode(const struct check *check, struct node node)
 	return tree_find(check->tree, path);
 }
 
-/* Returns the target and the events of a notification task or of a stored digest, or NULL for any other data. */
+/* Returns the target and the events of a notification task or of a stored digest, or NULL for any other znode. */
 static const struct rec_hook *
-decode_message(struct check *check, const struct blob *blob)
+decode_message(struct check *check, const char *path, const struct blob *blob)
 {
-	const bool is_digest = blob && strstr(blob->data, "\"digest\":true");
 	struct decoded *decoded;
+	struct node node;
 
-	if (!is_digest && !(blob && strstr(blob->data, "[\"zkq\",\"notify\",")))
+	if (!blob || blob->len == 0 || !path_parse(check->root, path, &node))
+		return NULL;
+	if (node.kind != NODE_HOOK && (node.kind != NODE_TASK || node.task.class_hash != NOTIFICATION_CLASS_HASH))
 		return NULL;
 	LL_SEARCH_SCALAR(check->decoded, decoded, blob, blob);
 	if (decoded)
@@ -148,8 +168,10 @@ decode_message(struct check *check, const struct blob *blob)
 
 	decoded = arena_alloc(&check->arena, sizeof *decoded);
 	decoded->blob = blob;
-	if (decode(check, blob, is_digest ? REC_HOOK : REC_TASK, record))
-		decoded->message = is_digest ? &record->hook : record->task.notification;
+	if (node.kind == NODE_TASK && decode(check, blob, REC_TASK, record))
+		decoded->message = record->task.notification;
+	if (node.kind == NODE_HOOK && decode(check, blob, REC_HOOK, record) && record->hook.digest)
+		decoded->message = &record->hook;
 	LL_PREPEND(check->decoded, decoded);
 	return decoded->message;
 }
@@ -191,10 +213,11 @@ find_pending(struct check *check, const char *queue, const char *target, const c
 	struct node node;
 
 	for (const struct znode *at = hooks ? hooks->children : NULL; at && !pending.stored; at = at->next)
-		pending.stored = find_event(decode_message(check, at->blob), target, topic);
+		pending.stored = find_event(decode_message(check, at->path, at->blob), target, topic);
 	for (const struct znode *segment = tasks ? tasks->children : NULL; segment; segment = segment->next)
 		for (const struct znode *task = segment->children; task; task = task->next) {
-			const struct hook_event *event = find_event(decode_message(check, task->blob), target, topic);
+			const struct hook_event *event =
+			    find_event(decode_message(check, task->path, task->blob), target, topic);
 
 			if (!event || !path_parse(check->root, task->path, &node))
 				continue;
@@ -211,7 +234,9 @@ find_pending(struct check *check, const char *queue, const char *target, const c
 static bool
 is_recovery(const struct hook_event *event)
 {
-	return strstr(event->line, "\"event\":\"recovered\"");
+	json_auto_t *parsed = parse_event(event->line);
+
+	return is_event(parsed, "recovered");
 }
 
 /* Returns whether path is a marker with the subject and the target of wanted, and then sets *marker. */
@@ -269,8 +294,11 @@ count_replaced(struct check *check, const struct node *request)
 	const struct znode *segment = find_znode(check, node_of_segment(NODE_SEGMENT, request->queue, request->seg));
 
 	for (const struct znode *task = segment ? segment->children : NULL; task; task = task->next) {
-		const struct rec_hook *message =
-		    strstr(task->name, request->task.token) ? decode_message(check, task->blob) : NULL;
+		struct node node;
+
+		if (!path_parse(check->root, task->path, &node) || strcmp(node.task.token, request->task.token) != 0)
+			continue;
+		const struct rec_hook *message = decode_message(check, task->path, task->blob);
 
 		if (message) {
 			check->events += count_without_topic(message);
@@ -283,9 +311,10 @@ static void
 check_delivery(struct check *check, const struct change *result, const struct node *node)
 {
 	const struct change *task = find_change(check, CHANGE_DELETE, NODE_TASK, node);
-	const struct rec_hook *message = task ? decode_message(check, task->old) : NULL;
+	const struct rec_hook *message = task ? decode_message(check, task->path, task->old) : NULL;
+	struct record record;
 
-	if (message && strstr(result->blob->data, "\"state\":\"done\""))
+	if (message && decode(check, result->blob, REC_RESULT, &record) && record.result.outcome.state == STATE_DONE)
 		check_topics(check, node->queue, message, true);
 }
 
@@ -383,18 +412,22 @@ count_record(struct check *check, const struct node *node, const struct blob *bl
 }
 
 static void
-count_task(struct check *check, const char *queue, const struct blob *blob)
+count_task(struct check *check, const char *queue, const struct change *created)
 {
+	const struct blob *blob = created->blob;
+	struct record record;
 	struct task_spec spec;
 	const char *why;
 
-	if (!blob || !strstr(blob->data, "\"hook_of\":"))
+	if (!blob || blob->len == 0)
+		return;
+	if (!decode(check, blob, REC_TASK, &record) || !record.task.hooks || !record.task.hooks->hook_of)
 		return;
 	if (!task_decode(&check->arena, blob->data, blob->len, &spec, &why))
 		invariant_break(check->invariant, "a hook task is invalid: %s", why);
 	else if (spec.hook_state)
 		check->commands--;
-	const struct rec_hook *message = decode_message(check, blob);
+	const struct rec_hook *message = decode_message(check, created->path, blob);
 
 	if (message) {
 		check->events -= count_without_topic(message);
@@ -413,7 +446,7 @@ check_beginning(struct check *check, const struct node *marker)
 	for (int i = 0; i < check->txn->change_count; i++) {
 		const struct change *change = &check->txn->changes[i];
 		const struct rec_hook *message =
-		    change->kind == CHANGE_CREATE ? decode_message(check, change->blob) : NULL;
+		    change->kind == CHANGE_CREATE ? decode_message(check, change->path, change->blob) : NULL;
 
 		if (message && name_hash(message->targets[0]) == marker->hash &&
 		    (marker->problem == PROBLEM_SERVICE_CRASHING ||
@@ -424,11 +457,22 @@ check_beginning(struct check *check, const struct node *marker)
 }
 
 static bool
-is_deleted(const struct check *check, const char *queue)
+is_deleted(struct check *check, const char *queue)
 {
 	const struct blob *config = find_blob(check, node_of_queue(NODE_QUEUE, queue));
+	struct record record;
 
-	return !config || strstr(config->data, "\"deleted\":true");
+	return !decode(check, config, REC_QUEUE, &record) || record.queue.deleted;
+}
+
+/* Each transaction of the leader begins with an operation on the leader's candidate znode. */
+static bool
+is_by_leader(const char *root, const struct txn *txn)
+{
+	struct node node;
+
+	return txn->request && txn->request->op_count && path_parse(root, txn->request->ops[0].path, &node) &&
+	    node.kind == NODE_CANDIDATE;
 }
 
 void
@@ -440,8 +484,7 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 		.txn = txn,
 		.jumped = invariant_has_jumped(invariant),
 		.jobs = json_object() };
-	const bool by_leader =
-	    txn->request && txn->request->op_count && strstr(txn->request->ops[0].path, "/candidates/");
+	const bool by_leader = is_by_leader(root, txn);
 	struct node node;
 
 	for (int i = 0; txn->rc == RC_OK && i < txn->change_count; i++) {
@@ -465,7 +508,7 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 			count_record(&check, &node, change->blob, -1);
 		} else if (node.kind == NODE_TASK && !find_change(&check, CHANGE_DELETE, NODE_TASK, &node) &&
 		    by_leader) {
-			count_task(&check, node.queue, change->blob);
+			count_task(&check, node.queue, change);
 		}
 	}
 	if (check.commands || check.events)
