@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * known_members.c: see known_members.h.
+ * known_members.c: keeps the definitions of the members of the job that the client follows.
  */
 #include "config.h"
 

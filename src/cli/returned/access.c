@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * access.c: see access.h.
+ * access.c: copies the access rights of a local file to the file that replaces it.
  */
 #include "config.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * leftovers.c: see leftovers.h.
+ * leftovers.c: finds local files that match --return, but were neither sent nor returned.
  */
 #include "config.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * path_list.c: see path_list.h.
+ * path_list.c: collects sets of paths, and formats them for messages.
  */
 #include "config.h"
 

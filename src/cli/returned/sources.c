@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sources.c: see sources.h.
+ * sources.c: finds the local files that were sent to the tasks from which a task receives.
  */
 #include "config.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * silence.c: see silence.h.
+ * silence.c: decides how long a download waits for a source that has stopped responding.
  */
 #include "config.h"
 

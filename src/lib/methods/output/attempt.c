@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * attempt.c: see attempt.h.
+ * attempt.c: fetches the output of one attempt from its worker, the store or the task's result.
  */
 #include "config.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * claim_search.c: see claim_search.h.
+ * claim_search.c: finds the worker and the attempt of a running task.
  */
 #include "config.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * file_stream.c: see file_stream.h.
+ * file_stream.c: delivers the streams "files" and "result" of a task that has ended.
  */
 #include "config.h"
 

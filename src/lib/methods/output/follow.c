@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * follow.c: see follow.h.
+ * follow.c: delivers the output of a live task as it is written.
  */
 #include "config.h"
 

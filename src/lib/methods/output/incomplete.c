@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * incomplete.c: see incomplete.h.
+ * incomplete.c: adds the reason for missing output to a reply.
  */
 #include "config.h"
 

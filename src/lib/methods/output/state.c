@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * state.c: see state.h.
+ * state.c: functions that the parts of the methods task.output and task.files share.
  */
 #include "config.h"
 

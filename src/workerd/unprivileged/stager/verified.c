@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * verified.c: see verified.h.
+ * verified.c: remembers verified pieces, so that they need no second SHA-256.
  */
 #include "config.h"
 
