@@ -30,3 +30,5 @@ const char *timestamp_parse_next(const char *text, bool utc, int64_t now_ms, int
 bool timestamp_parse_time_of_day(const char *text, struct tm *clock);
 /* Formats a time as "2026-11-20 08:30:05", followed by "Z" if utc is set. 0 becomes "-". Returns buffer. */
 const char *timestamp_format(int64_t wall_ms, bool utc, char buffer[32]);
+/* Returns -1, 0 or 1 if one is earlier than, equal to or later than other. */
+int timestamp_compare(struct timespec one, struct timespec other);

@@ -37,6 +37,7 @@ struct settings settings;
 static const struct command *running;
 static struct options parsed;
 static struct option_list command_line; /* the words after the command's name, in their original order */
+static struct timespec start_time;
 static int64_t began_ms;
 static bool as_task;
 static bool accepted;        /* tasks were accepted, so repeating the command would submit them twice */
@@ -563,6 +564,18 @@ const struct options *
 cli_options(void)
 {
 	return &parsed;
+}
+
+__attribute__((constructor)) static void
+record_start_time(void)
+{
+	clock_gettime(CLOCK_REALTIME, &start_time);
+}
+
+struct timespec
+cli_get_start_time(void)
+{
+	return start_time;
 }
 
 const struct option_list *

@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <time.h>
 
 #include "base/options.h"
 #include "base/table.h"
@@ -66,6 +67,8 @@ extern const struct option_row common_options[], connection_options[];
 void cli_set_command(const struct command *command);
 /* Parses the options in argv, ignoring argv[0], runs the command, and returns its exit code. */
 int cli_run(const struct command *command, int argc, char **argv);
+/* Returns the time at which this process began, by the real-time clock of this machine. */
+struct timespec cli_get_start_time(void);
 /* Returns the words after the name of the running command. */
 const struct option_list *cli_command_line(void);
 /* Returns the options of the running command. */

@@ -15,6 +15,8 @@
 #include <unistd.h>
 #include <uthash.h>
 
+#include "base/timestamp.h"
+#include "cli/common/cli.h"
 #include "cli/files/local_inputs.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
@@ -33,7 +35,6 @@ struct record {
 static struct record *records;
 static json_t *patterns; /* the set of those that were recorded */
 static int wildcards;
-static struct timespec started;
 
 /* ---- walking ---- */
 
@@ -136,14 +137,6 @@ walk_inputs(visit_fn *visit, void *context)
 
 /* ---- versions ---- */
 
-int
-compare_times(struct timespec one, struct timespec other)
-{
-	if (one.tv_sec != other.tv_sec)
-		return one.tv_sec < other.tv_sec ? -1 : 1;
-	return (one.tv_nsec > other.tv_nsec) - (one.tv_nsec < other.tv_nsec);
-}
-
 /* The times of a directory change with its contents, which are compared by themselves. */
 bool
 is_same_version(const struct stat *file, const struct stat *other)
@@ -152,26 +145,14 @@ is_same_version(const struct stat *file, const struct stat *other)
 		return false;
 	if (S_ISDIR(file->st_mode))
 		return true;
-	return file->st_size == other->st_size && compare_times(file->st_mtim, other->st_mtim) == 0 &&
-	    compare_times(file->st_ctim, other->st_ctim) == 0;
+	return file->st_size == other->st_size && timestamp_compare(file->st_mtim, other->st_mtim) == 0 &&
+	    timestamp_compare(file->st_ctim, other->st_ctim) == 0;
 }
 
 bool
 is_racy(const struct stat *file)
 {
 	return S_ISREG(file->st_mode) && file->st_ctime + RACY_S >= time(NULL);
-}
-
-__attribute__((constructor)) static void
-record_start(void)
-{
-	clock_gettime(CLOCK_REALTIME, &started);
-}
-
-struct timespec
-snapshot_get_start(void)
-{
-	return started;
 }
 
 /* The submission begins with the command, but its upload comes before the snapshot. */
@@ -181,8 +162,8 @@ has_changed_since_start(const struct stat *file)
 	struct timespec now;
 
 	clock_gettime(CLOCK_REALTIME, &now);
-	return !S_ISDIR(file->st_mode) && compare_times(file->st_ctim, started) > 0 &&
-	    compare_times(file->st_ctim, now) <= 0;
+	return !S_ISDIR(file->st_mode) && timestamp_compare(file->st_ctim, cli_get_start_time()) > 0 &&
+	    timestamp_compare(file->st_ctim, now) <= 0;
 }
 
 static struct record *

@@ -20,15 +20,11 @@ void walk_pattern(const char *pattern, visit_fn *visit, void *context);
 void walk_inputs(visit_fn *visit, void *context);
 /* Returns the directory above the first wildcard, or else the pattern itself. The caller frees it. */
 char *cut_at_wildcard(const char *pattern);
-/* Like strcmp(). */
-int compare_times(struct timespec one, struct timespec other);
 /* Returns whether two results of lstat() show the same version of a file, as far as its metadata can. */
 bool is_same_version(const struct stat *file, const struct stat *other);
 /* Returns whether a file was changed so recently that another change might leave its times as they are. */
 bool is_racy(const struct stat *file);
 
-/* Returns the time at which this command began. */
-struct timespec snapshot_get_start(void);
 /* Records the files that a pattern covers, unless they are recorded already. Call this before the submission. */
 void snapshot_add(const char *pattern);
 /* Records that this process has written or, if file is NULL, deleted a path. */
