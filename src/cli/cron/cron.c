@@ -16,7 +16,7 @@
 #include "cli/cron/times.h"
 #include "cli/define/layer.h"
 #include "cli/define/task_options.h"
-#include "cli/returned/permit.h"
+#include "cli/trust/permit.h"
 #include "core/util/keywords.h"
 
 const char *cron_queue;

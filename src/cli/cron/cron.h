@@ -48,7 +48,7 @@ void cron_warn_left_behind(const json_t *schedule);
 /* Prints YAML, or with --json an object that contains it. */
 void cron_print_yaml(const char *text);
 /*
- * Records the current permit for a schedule as it is stored now; see returned/permit.h. Unless earlier is NULL, it
+ * Records the current permit for a schedule as it is stored now; see trust/permit.h. Unless earlier is NULL, it
  * only inherits what was recorded for that item of schedule.list.
  */
 void cron_save_permit(const char *name, const json_t *earlier);

@@ -18,7 +18,7 @@
 #include "cli/common/task_view.h"
 #include "cli/define/reread.h"
 #include "cli/follow/stage_progress.h"
-#include "cli/returned/declared.h"
+#include "cli/trust/declared.h"
 #include "core/util/alloc.h"
 #include "status/result.h"
 

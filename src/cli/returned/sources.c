@@ -8,7 +8,7 @@
 
 #include "cli/files/local_inputs.h"
 #include "cli/returned/fetch.h"
-#include "cli/returned/permit.h"
+#include "cli/trust/permit.h"
 #include "files/manifest_merge.h"
 
 /* The fields of the first member that describe a stage. */

@@ -3,7 +3,7 @@
  * sources.h: finds the local files that were sent to the sources of a task, whose changes the task may pass on.
  *
  * The sources are the stages and the other tasks from which it receives files, directly or indirectly. A result also
- * states what was sent, but is not trusted. This module uses the definition of the job, and the notes (permit.h).
+ * states what was sent, but is not trusted. This module uses the definition of the job, and the notes (trust/permit.h).
  */
 #pragma once
 

@@ -6,7 +6,7 @@
  */
 #include "config.h"
 
-#include "cli/returned/declared.h"
+#include "cli/trust/declared.h"
 
 #include <stdlib.h>
 #include <string.h>
