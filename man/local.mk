@@ -68,13 +68,15 @@ nodist_man_MANS = %D%/zkq-api.7 %D%/zkq-metrics.7
 %D%/zkq-metrics.7: %D%/metric-reference src/daemon/metrics.c %D%/zkq-metrics.7.in
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/metric-reference' '$(srcdir)/src/daemon/metrics.c' \
 	    '$(srcdir)/%D%/zkq-metrics.7.in' > $@.tmp && mv $@.tmp $@
-CLEANFILES += $(nodist_man_MANS) %D%/*.tmp %D%/html/*
-EXTRA_DIST += %D%/api-reference %D%/field-reference %D%/metric-reference %D%/render-html %D%/zkq-api.7.in \
-	%D%/zkq-metrics.7.in
+CLEANFILES += $(nodist_man_MANS) %D%/*.tmp
+EXTRA_DIST += %D%/api-reference %D%/field-reference %D%/metric-reference %D%/zkq-api.7.in %D%/zkq-metrics.7.in
 
-# "make html" writes man/html/index.html, and a file for each page.
-html-local: $(dist_man_MANS) $(nodist_man_MANS)
-	$(AM_V_GEN)$(PYTHON3) '$(srcdir)/%D%/render-html' %D%/html $^
+# "make html" writes the manual as a web site to man/html. No other target needs MkDocs.
+html-local: $(nodist_man_MANS)
+	$(AM_V_GEN)$(PYTHON3) '$(srcdir)/%D%/render-site' %D% %D%/html
+clean-local:
+	rm -rf %D%/html
+EXTRA_DIST += %D%/render-site %D%/site.css
 
 # Updates the source tree after a change of src/codec/task_fields.h. tests/lint/run fails until then.
 .PHONY: field-reference

@@ -54,3 +54,37 @@ jobs:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "zkq ${GITHUB_REF_NAME#v}" --notes-file notes files/*
+
+  build-site:
+    runs-on: ubuntu-latest
+    container: debian:12
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Build the site of the manual
+        run: |
+          sh etc/packaging/install-packages build site
+          sh autogen.sh
+          mkdir build
+          cd build
+          ../configure -q
+          make html
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: build/man/html
+
+  # Only the newest minor version gets releases, so each release replaces the site.
+  publish-site:
+    needs: [build-site, publish]
+    runs-on: ubuntu-latest
+    permissions:
+      id-token: write
+      pages: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v4

@@ -144,6 +144,7 @@ EXTRA_DIST += \
 	%D%/manuals/__init__.py \
 	%D%/manuals/test_cookbook.py \
 	%D%/manuals/test_samples.py \
+	%D%/manuals/test_site.py \
 	%D%/manuals/test_tutorial.py \
 	%D%/recovery/__init__.py \
 	%D%/recovery/test_daemons.py \

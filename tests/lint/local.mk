@@ -39,6 +39,7 @@ EXTRA_DIST += \
 	%D%/python \
 	%D%/reasons \
 	%D%/recipes \
+	%D%/references \
 	%D%/rules \
 	%D%/run \
 	%D%/sample \
