@@ -32,8 +32,11 @@ REFERENCE_PAGES = \
 
 # The guides are written in Markdown, in PAGE.md.
 GUIDE_PAGES = \
+	%D%/zkq-console.7 \
 	%D%/zkq-cookbook.7 \
+	%D%/zkq-failures.7 \
 	%D%/zkq-files.7 \
+	%D%/zkq-glossary.7 \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \
@@ -76,7 +79,14 @@ html-local: $(nodist_man_MANS)
 	$(AM_V_GEN)$(PYTHON3) '$(srcdir)/%D%/render-site' %D% %D%/html
 clean-local:
 	rm -rf %D%/html
-EXTRA_DIST += %D%/render-site %D%/site.css
+EXTRA_DIST += \
+	%D%/images/console-job.png \
+	%D%/images/console-overview.png \
+	%D%/images/console-schedules.png \
+	%D%/images/console-task.png \
+	%D%/images/console-workers.png \
+	%D%/render-site \
+	%D%/site.css
 
 # Updates the source tree after a change of src/codec/task_fields.h. tests/lint/run fails until then.
 .PHONY: field-reference

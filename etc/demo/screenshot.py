@@ -1,52 +1,89 @@
 #!/usr/bin/python3 -B
 # SPDX-License-Identifier: Apache-2.0
-"""Takes the screenshots for README.md: console.png of a day of random work, and pipeline.png of a failed run.
+"""Takes the screenshots of the web console.
 
-usage: etc/demo/screenshot.py BUILD [DIRECTORY]
+usage: etc/demo/screenshot.py BUILD readme|guide [DIRECTORY]
 
-DIRECTORY defaults to etc/demo. This needs the packages chromium, chromium-driver and python3-selenium. The
-pictures look best with fonts-inter and fonts-jetbrains-mono, and are smaller if pngquant is installed.
+readme  For README.md: a day of random work, and a failed run. DIRECTORY defaults to etc/demo.
+guide   For zkq-console(7): the views of the office cluster. DIRECTORY defaults to man/images.
+
+This needs the packages chromium, chromium-driver and python3-selenium. The pictures look best with fonts-inter and
+fonts-jetbrains-mono, and are smaller if pngquant is installed.
 """
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
+import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE + "/../../tests/integration")
-from console.pages import open_console
+from console.pages import office_views, open_console
 from console.test_jobs import fail_last_night
-from harness.democlusters import start_day
+from harness.democlusters import Office, start_day
 from harness.stories import OPTIONS
 
-WIDTH, SCALE = 1440, 1.25
+README_WIDTH, GUIDE_WIDTH, SCALE = 1440, 1100, 1.25
+MIN_HEIGHT = 520  # The output of a task is as high as the window.
 SEED = 1
+# Replaces the host name of this machine, which the console shows in its header and with the names of users.
+HIDE_HOST = r"""
+const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+const host = new RegExp(String.raw`\b${arguments[0]}\b`, 'g');
+while (walker.nextNode()) walker.currentNode.data = walker.currentNode.data.replace(host, 'office');
+"""
 
 
-def save(page, path, last, margin=0):
+def save(page, path, last, width, margin=0):
     """Saves the page down to the end of the element that the selector last matches."""
     page.devtools("Emulation.setScrollbarsHidden", hidden=True)
-    height = page.run("return Math.ceil(document.querySelector(arguments[0]).getBoundingClientRect().bottom)", last)
-    page.resize(WIDTH, height + margin, SCALE)
+    page.resize(width, MIN_HEIGHT)
     page.settle()
+    height = page.run("return Math.ceil(document.querySelector(arguments[0]).getBoundingClientRect().bottom)", last)
+    page.resize(width, height + margin, SCALE)
+    page.settle()
+    page.run(HIDE_HOST, socket.gethostname())
     page.driver.save_screenshot(path)
+    for private in socket.gethostname(), tempfile.gettempdir() + "/", OPTIONS.build:
+        if re.search(r"\b%s\b" % re.escape(private.lstrip("/")), page.text()):
+            os.remove(path)
+            sys.exit("screenshot.py: %s would show '%s' of this machine" % (path, private))
     if shutil.which("pngquant"):
         subprocess.run(["pngquant", "--force", "--strip", "--output", path, "64", path], check=True)
     print(path)
 
 
-def main():
-    if len(sys.argv) not in (2, 3):
-        sys.exit(__doc__)
-    OPTIONS.build = os.path.abspath(sys.argv[1])
-    directory = sys.argv[2] if sys.argv[2:] else HERE
+def take_for_readme(directory=HERE):
     with open_console(lambda cluster: fail_last_night(cluster, pace=3), "--allow-actions") as (_, run, page):
         page.visit("/job/" + run, "Connection refused", "Next run")
-        save(page, directory + "/pipeline.png", ".pipeline", margin=16)
+        save(page, directory + "/pipeline.png", ".pipeline", README_WIDTH, margin=16)
     with open_console(lambda cluster: start_day(cluster, SEED), "--allow-actions") as (_, _, page):
         page.wait(lambda: re.search(r"\b\d\d of", page.text("div.running")), "the jobs are under way", 300)
-        save(page, directory + "/console.png", "body")
+        save(page, directory + "/console.png", "body", README_WIDTH)
+
+
+def take_for_guide(directory=HERE + "/../../man/images"):
+    with open_console(Office, "--allow-actions") as (_, office, page):
+        views = office_views(office)
+        for name, address in (
+            ("overview", "/"),
+            ("task", "/task/" + office.ids["send-invoices"]),
+            ("job", "/job/" + office.ids["nightly-report"]),
+            ("schedules", "/schedules"),
+            ("workers", "/workers"),
+        ):
+            page.visit(address, *views[address])
+            save(page, "%s/console-%s.png" % (directory, name), "main > :last-child", GUIDE_WIDTH, margin=16)
+
+
+def main():
+    sets = {"readme": take_for_readme, "guide": take_for_guide}
+    if len(sys.argv) not in (3, 4) or sys.argv[2] not in sets:
+        sys.exit(__doc__)
+    OPTIONS.build = os.path.abspath(sys.argv[1])
+    sets[sys.argv[2]](*sys.argv[3:])
 
 
 if __name__ == "__main__":

@@ -52,10 +52,11 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
 #define GUIDE_TOPICS "tutorial cookbook files pipelines schedules jobs yaml hooks"
+#define EVERYDAY_TOPICS "failures console glossary"
 #define OPERATION_TOPICS "install kubernetes security users sharing"
 #define LIMIT_TOPICS "limits known-problems guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
-#define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " LIMIT_TOPICS " " PROGRAMMING_TOPICS
+#define TOPICS GUIDE_TOPICS " " EVERYDAY_TOPICS " " OPERATION_TOPICS " " LIMIT_TOPICS " " PROGRAMMING_TOPICS
 
 /* tests/lint/options checks that this text names every command, and that it fits on a screen. */
 static void
@@ -98,8 +99,8 @@ print_all_commands(void)
 		  "Commands:\n");
 	for (int i = 0; i < COMMANDS; i++)
 		print_out("  %-17s  %s\n", commands[i]->name, commands[i]->about);
-	print_out("\nTopics: " GUIDE_TOPICS "\n        " OPERATION_TOPICS "\n        " LIMIT_TOPICS
-		  "\n        " PROGRAMMING_TOPICS "\nManual: zkq(1), zkq(7)\n");
+	print_out("\nTopics: " GUIDE_TOPICS "\n        " EVERYDAY_TOPICS "\n        " OPERATION_TOPICS
+		  "\n        " LIMIT_TOPICS "\n        " PROGRAMMING_TOPICS "\nManual: zkq(1), zkq(7)\n");
 }
 
 /* Returns whether word is the command name, or its first word, as "queue" is for "queue pause". */

@@ -57,7 +57,8 @@ DRAWING, NOTATION, BUILD = (
     "installs or builds; tests/run does so in its own stages",
 )
 SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
-WEB = {"README.md", "zkq-http.7", "zkq-web.1"}  # pages whose examples use zkq-web at $URL, with $KEY
+# The pages whose examples use zkq-web at $URL, with $KEY.
+WEB = {"README.md", "zkq-console.7", "zkq-http.7", "zkq-web.1"}
 CLOSED = WEB | {"zkq-znodes.7"}  # pages whose examples are for a tree with an access key
 WITH_STORE = {"zkq-store.8", "zkq-prune.1"}  # pages whose examples need a store
 OWN_QUEUES = {"zkq-sharing.7": "render,etl,reports"}  # page: the queues that its examples create
