@@ -86,7 +86,8 @@ EXTRA_DIST += \
 	%D%/images/console-task.png \
 	%D%/images/console-workers.png \
 	%D%/render-site \
-	%D%/site.css
+	%D%/site.css \
+	%D%/site.html
 
 # Updates the source tree after a change of src/codec/task_fields.h. tests/lint/run fails until then.
 .PHONY: field-reference

@@ -79,7 +79,8 @@ class Site(unittest.TestCase):
         with Browser(record_network=True) as page:
             page.origin = self.serve()
             self.check_sidebar(page)
-            self.check_search(page)
+            self.check_search(page, "backfill", "zkq-schedules.7")
+            self.check_search(page, "--keep-results", "zkq-retry.1")
             self.check_phone(page)
             self.check_requests(page)
 
@@ -112,14 +113,17 @@ class Site(unittest.TestCase):
         )
         self.assertEqual([link for link in links if link.startswith("zkq")], ["%s.%s.html" % name for name in listed])
 
-    def check_search(self, page):
-        page.wait_for_text("Type to start searching", selector=".md-search-result__meta")
+    def check_search(self, page, query, name):
+        """The search for a word or an option leads to the page with this name."""
         page.click(".md-search__input")
-        page.press("backfill")
-        result = '.md-search-result__link[href*="zkq-schedules.7.html"]'
-        page.wait(lambda: page.text(result), "the search finds the guide to schedules")
-        page.click(result)
-        page.wait_for_text("zkq-schedules(7)", selector="h1")
+        page.wait_for_text("Type to start searching", selector=".md-search-result__meta")
+        page.press(query)
+        page.wait(lambda: query.lstrip("-") in page.text(".md-search-result__list"), "the search finds " + query)
+        result = '.md-search-result__link[href*="/%s.html"]' % name
+        page.wait(lambda: page.text(result), "the search for %s finds %s" % (query, name))
+        # Each key replaces the list of results, so an element that WebDriver has found could be gone at the click.
+        page.run("document.querySelector(arguments[0]).click()", result)
+        page.wait(lambda: "/%s.html" % name in page.driver.current_url, "the result leads to " + name)
 
     def check_phone(self, page):
         page.resize(PHONE_WIDTH)
@@ -148,7 +152,7 @@ class Site(unittest.TestCase):
         manual.mkdir(parents=True)
         (top / "src").symlink_to(SOURCE + "/src")
         (top / "README.md").write_text("# zkq\n", "utf-8")
-        for name in "render-site", "site.css":
+        for name in "render-site", "site.css", "site.html":
             shutil.copy(MANUAL / name, manual)
         (manual / "README.md").write_text("# Manual\n\n## Guides\n\n* [zkq-new(7)](zkq-new.7.md): news\n", "utf-8")
         links = "[a](zkq-gone.7.md), [b](README.md#gone), [c](README.md#guides)"
