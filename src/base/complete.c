@@ -12,11 +12,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/members.h"
 #include "base/terminal.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
 

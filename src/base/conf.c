@@ -430,17 +430,6 @@ conf_read_all(struct conf *conf, const struct conf_location *location, char *why
 
 /* ---- spelling suggestions ---- */
 
-bool
-has_word(const char *words, const char *word)
-{
-	const size_t len = strlen(word);
-
-	for (const char *at = words; *at; at += strcspn(at, " "), at += *at == ' ')
-		if (strcspn(at, " ") == len && strncmp(at, word, len) == 0)
-			return true;
-	return false;
-}
-
 static int
 min_of(int a, int b, int c)
 {

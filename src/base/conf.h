@@ -56,8 +56,6 @@ const char *conf_name(const char *section, const char *kind);
 /* Returns true if any zkq program uses this section. Every [queue NAME] section is known. */
 bool conf_section_known(const char *section);
 
-/* Returns whether word is in a list of words that are separated by spaces. */
-bool has_word(const char *words, const char *word);
 /*
  * Returns the edit distance of a and b: the number of insertions, deletions, substitutions and swaps of adjacent
  * characters (optimal string alignment). Only the first 63 characters of each are compared.

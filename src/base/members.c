@@ -12,7 +12,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/conf.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "core/util/date.h"

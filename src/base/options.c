@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/size.h"
 #include "base/terminal.h"
+#include "base/words.h"
 #include "base/wrap.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"

@@ -8,6 +8,8 @@
 #include <stddef.h>
 
 bool has_prefix(const char *text, const char *prefix);
+/* Returns whether word is in a list of words that are separated by spaces. */
+bool has_word(const char *words, const char *word);
 /* Returns "s" unless count is 1. */
 const char *plural(long long count);
 /* Appends to the string in a buffer of size bytes, after the separator unless the string is empty. May truncate. */

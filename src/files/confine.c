@@ -17,7 +17,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define FD_PATH_SIZE sizeof "/proc/self/fd/2147483647"

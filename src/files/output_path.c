@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 /* Returns the path without empty components and ".", and with ".." applied to the component before it. */

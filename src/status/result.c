@@ -8,8 +8,8 @@
 
 #include <signal.h>
 
-#include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 
 int
 task_exit_code(const json_t *task)

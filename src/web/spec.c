@@ -16,10 +16,10 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/log.h"
 #include "base/size.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "web/settings.h"
 

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 
 #define PF_FORKNOEXEC 0x40 /* the kernel's flag for a process that has not called exec(), such as a subshell */
 #define INTERPRETERS "sh ash bash dash ksh mksh zsh csh tcsh fish python perl ruby node"

@@ -11,11 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/size.h"
 #include "base/timestamp.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "status/reason_text.h"
 #include "status/result.h"

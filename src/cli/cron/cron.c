@@ -10,9 +10,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/words.h"
 #include "cli/cron/times.h"
 #include "cli/define/layer.h"
 #include "cli/define/task_options.h"

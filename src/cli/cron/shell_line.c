@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "base/options.h"
 #include "base/words.h"
 

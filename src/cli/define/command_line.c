@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "cli/define/job_options.h"
 #include "cli/define/script.h"
 #include "cli/define/task_options.h"

@@ -14,7 +14,6 @@
 #include <string.h>
 #include <yaml.h>
 
-#include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/fatal.h"

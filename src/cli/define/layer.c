@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "cli/files/local_files.h"
 #include "core/util/alloc.h"
 #include "zkq_private.h"

@@ -6,7 +6,7 @@
 
 #include <unistd.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/submit.h"
 

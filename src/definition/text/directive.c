@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t\r"

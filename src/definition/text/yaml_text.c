@@ -9,7 +9,7 @@
 #include <string.h>
 #include <yaml.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 

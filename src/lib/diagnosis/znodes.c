@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/finding.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "tests/audit/checker/candidate.h"
 #include "tests/audit/checker/claim.h"

@@ -15,6 +15,7 @@
 
 #include "base/conf.h"
 #include "base/credential.h"
+#include "base/words.h"
 #include "core/util/rng.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"

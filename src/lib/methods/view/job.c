@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/words.h"
 #include "core/tree/claim.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 
+#include "base/words.h"
 #include "core/model/numbers.h"
 #include "core/tree/waiting.h"
 #include "lib/methods/view/row.h"
