@@ -46,6 +46,7 @@
 #define DEPTH_MAX 16         /* nesting depth up to which groups created by a task are removed */
 #define SPARES_MAX 256       /* sub-groups kept for reuse; more short tasks rarely end at once */
 #define PROCESSES_MAX "4096" /* pids.max of a task (includes threads), so that a fork bomb cannot starve other tasks */
+#define STATISTICS_SIZE 4096 /* holds memory.stat, which has about 60 short lines */
 #define STOP_PASSES_MAX 32   /* bounds the time for which a task that keeps forking can occupy its killer */
 
 struct cgroup {
@@ -115,7 +116,7 @@ find_mount(char directory[PATH_MAX], char top[PATH_MAX])
 	return state;
 }
 
-/* Creates a directory that the unprivileged coordinator can enter, whatever our umask is. */
+/* Creates a directory that the unprivileged processes of the worker can enter, whatever our umask is. */
 static bool
 make_public_directory(const char *path)
 {
@@ -333,7 +334,8 @@ cgroup_new(const char *name)
 		snprintf(failure, sizeof failure, "no cgroup v2 is mounted where the worker can access it");
 		return NULL;
 	}
-	struct cgroup *cgroup = mkdir(path, 0755) == 0 ? cgroup_open(name) : NULL;
+	/* The unprivileged HTTP process reads the statistics of the sub-groups, whatever our umask is. */
+	struct cgroup *cgroup = mkdir(path, 0755) == 0 && chmod(path, 0755) == 0 ? cgroup_open(name) : NULL;
 	if (!cgroup) {
 		*strrchr(path, '/') = '\0';
 		snprintf(failure, sizeof failure, "no cgroup can be created in %.200s (%s)", path, strerror(errno));
@@ -463,7 +465,9 @@ cgroup_forbid_port(struct cgroup *cgroup, int port)
 int
 cgroup_create_child(struct cgroup *cgroup, const char *child)
 {
-	if (mkdirat(cgroup->fd, child, 0755) != 0 && errno != EEXIST)
+	if (mkdirat(cgroup->fd, child, 0755) == 0)
+		fchmodat(cgroup->fd, child, 0755, 0); /* for the HTTP process, as in cgroup_new() */
+	else if (errno != EEXIST)
 		return -1;
 	return openat(cgroup->fd, child, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
@@ -486,6 +490,46 @@ cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, in
 	write_control(path, "memory.oom.group", "1");
 	write_control(path, "memory.swap.max", "0"); /* the file is absent on systems without swap */
 	return write_control(path, "memory.max", value) == 0;
+}
+
+bool
+cgroup_child_path(const struct cgroup *cgroup, const char *child, char path[PATH_MAX])
+{
+	return snprintf(path, PATH_MAX, "%s/%s", cgroup->path, child) < PATH_MAX;
+}
+
+/* Returns the number in the line "KEY NUMBER" of the control file name of the group at path, or -1. */
+static int64_t
+read_statistic(const char *path, const char *name, const char *key)
+{
+	char file[PATH_MAX + 32], content[STATISTICS_SIZE];
+	const size_t len = strlen(key);
+
+	snprintf(file, sizeof file, "%s/%s", path, name);
+	if (directory_read(AT_FDCWD, file, content, sizeof content) < 0)
+		return -1;
+	for (char *rest = content; rest;) {
+		const char *line = strsep(&rest, "\n");
+
+		if (strncmp(line, key, len) == 0 && line[len] == ' ')
+			return strtoll(line + len, NULL, 10);
+	}
+	return -1;
+}
+
+int64_t
+cgroup_read_cpu_us(const char *path)
+{
+	return read_statistic(path, "cpu.stat", "usage_usec");
+}
+
+int64_t
+cgroup_read_resident_bytes(const char *path)
+{
+	const int64_t anonymous = read_statistic(path, "memory.stat", "anon");
+	const int64_t mapped = read_statistic(path, "memory.stat", "file_mapped");
+
+	return anonymous < 0 || mapped < 0 ? -1 : anonymous + mapped;
 }
 
 bool

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -65,6 +66,18 @@ int cgroup_create_child(struct cgroup *cgroup, const char *child);
  * be set.
  */
 bool cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, int64_t cpus);
+/* Writes the absolute path of a sub-group's directory. Returns false if it is too long. */
+bool cgroup_child_path(const struct cgroup *cgroup, const char *child, char path[PATH_MAX]);
+/*
+ * Returns the CPU time in microseconds that has been used in the group at path since its creation, or -1 if it is
+ * unknown. Like the next function, it needs no privileges, and does not wait for the group's processes.
+ */
+int64_t cgroup_read_cpu_us(const char *path);
+/*
+ * Returns the resident memory in bytes of the processes in the group at path, or -1 if it is unknown, as without the
+ * memory controller. Cached files count only while they are mapped: the cache may belong to an earlier task.
+ */
+int64_t cgroup_read_resident_bytes(const char *path);
 /* Returns true if the OOM killer has killed a process of the sub-group. */
 bool cgroup_out_of_memory(const struct cgroup *cgroup, const char *child);
 /*

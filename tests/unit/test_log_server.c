@@ -13,10 +13,12 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/tls.h"
+#include "codec/path.h"
 #include "io/clock.h"
 #include "io/directory.h"
 #include "io/listener.h"
@@ -97,11 +99,22 @@ static char address[ADDRESS_SIZE], pin[TLS_PIN_SIZE];
 static struct tls *sessions[64]; /* by descriptor */
 
 static void
+send_message(const struct message *message)
+{
+	struct arena arena = { 0 };
+	size_t len;
+	const char *data = message_encode(&arena, message, &len);
+	uint32_t prefix = (uint32_t)len;
+
+	ck_assert_int_eq(write(fd, &prefix, sizeof prefix), sizeof prefix);
+	ck_assert_int_eq(write(fd, data, len), (ssize_t)len);
+	arena_free(&arena);
+}
+
+static void
 tell(enum message_kind kind, const char *text)
 {
 	struct message message = { .kind = kind };
-	struct arena arena = { 0 };
-	size_t len;
 
 	if (kind == MSG_SERVE) {
 		message.serve.token = text;
@@ -112,11 +125,7 @@ tell(enum message_kind kind, const char *text)
 		message.log.subdirectory = text;
 		message.log.run = 1;
 	}
-	const char *data = message_encode(&arena, &message, &len);
-	uint32_t prefix = (uint32_t)len;
-	ck_assert_int_eq(write(fd, &prefix, sizeof prefix), sizeof prefix);
-	ck_assert_int_eq(write(fd, data, len), (ssize_t)len);
-	arena_free(&arena);
+	send_message(&message);
 }
 
 static void
@@ -527,6 +536,50 @@ START_TEST(readers_disconnect_midway)
 }
 END_TEST
 
+#define PROCESS_PATH "/log/" ID "/1/process"
+
+/* Reports the main process of the attempt, and waits until the server responds with the expected figures. */
+static void
+expect_figures(int32_t pid, const char *cgroup, int64_t cpu_before_us, const char *expected)
+{
+	const int64_t deadline = clock_boot_ms() + DEADLINE_MS;
+	char body[256];
+
+	send_message(&(struct message){ .kind = MSG_PROCESS, .process = { ID, 1, pid, cgroup, cpu_before_us } });
+	do {
+		ck_assert_int_eq(get(PROCESS_PATH, valid_token, body, sizeof body), 200);
+	} while (strcmp(body, expected) != 0 && clock_boot_ms() < deadline);
+	ck_assert_str_eq(body, expected);
+}
+
+/* The directory of the output stands in for the cgroup. */
+START_TEST(reports_process)
+{
+	char cgroup[256], token[TRUST_MAC_SIZE], body[256];
+
+	snprintf(cgroup, sizeof cgroup, "%s/logs/" ID, state_dir);
+	ck_assert_int_eq(chmod(state_dir, 0755), 0);
+	expect_figures(41, NULL, -1, "{}"); /* the attempt is unknown */
+	tell(MSG_LOG_BEGIN, ID);
+	expect_figures(42, NULL, -1, "{\"pid\":42}");
+	expect_figures(43, cgroup, 0, "{\"pid\":43}");
+	append("cpu.stat", "usage_usec 7250999\nuser_usec 7000000\n");
+	expect_figures(44, cgroup, 2000000, "{\"pid\":44,\"cpu_seconds\":5.25}");
+	append("memory.stat", "anon_thp 1\nanon 4096\nfile 900000\nfile_mapped 8192\ninactive_anon 2\n");
+	expect_figures(45, cgroup, -1, "{\"pid\":45,\"memory_bytes\":12288}");
+
+	ck_assert_int_eq(get("/log/" ID "/2/process", valid_token, body, sizeof body), 200);
+	ck_assert_str_eq(body, "{}");
+	ck_assert_int_eq(get(PROCESS_PATH, "", NULL, 0), 401);
+	trust_output_token("secret", "other", token);
+	ck_assert_int_eq(get(PROCESS_PATH, token, NULL, 0), 401);
+	ck_assert_int_eq(get("/log/other.4.abcdefghijkl/../" ID "/1/process", token, NULL, 0), 404);
+	trust_output_token("secret", "default" FILES_TOKEN_SUFFIX, token);
+	ck_assert_int_eq(get(PROCESS_PATH, token, NULL, 0), 401);
+	expect_figures(0, NULL, 0, "{}");
+}
+END_TEST
+
 /* An answer of HTTP/1.0 is whole when its connection ends properly. */
 static void
 breaks_off(const char *path)
@@ -586,6 +639,7 @@ main(void)
 	tcase_add_test(tcase, both_streams);
 	tcase_add_test(tcase, follows_growing_output);
 	tcase_add_test(tcase, readers_disconnect_midway);
+	tcase_add_test(tcase, reports_process);
 	suite_add_tcase(suite, tcase);
 	tcase_add_checked_fixture(none, setup_without_inotify, teardown);
 	tcase_add_test(none, follows_growing_output);

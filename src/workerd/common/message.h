@@ -68,6 +68,8 @@ enum message_kind {
 	/* runner to coordinator */
 	MSG_UPLOADING, /* number: uploads_status(), which is UPLOADS_NONE for a new coordinator */
 	MSG_SERVER,    /* server: the state of the HTTP process; precedes each MSG_QUEUES */
+	/* runner to HTTP process */
+	MSG_PROCESS, /* process: the main process of an attempt has been started or reaped */
 	MESSAGES
 };
 
@@ -137,6 +139,13 @@ struct message {
 			uint32_t run;             /* the attempt number */
 			uint32_t stream;          /* enum capture_stream */
 		} log;
+		struct {
+			const char *id;        /* of the task */
+			uint32_t run;          /* the attempt number */
+			int32_t pid;           /* 0 = the main process has been reaped */
+			const char *cgroup;    /* the absolute path of the attempt's cgroup; NULL = none */
+			int64_t cpu_before_us; /* as in struct main_process */
+		} process;
 		struct {
 			const char *token; /* the secret for trust_output_token() */
 		} serve;

@@ -322,6 +322,7 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 		HASH_DELETE(hh_pid, attempts->running, attempt);
 		attempt_reaped(attempt, status, &usage);
 		DL_APPEND(attempts->clearing, attempt);
+		on_attempt_event(attempts, attempt, NEWS_REAPED);
 	} else if (pid == watchdog_client_pid(attempts->host.watchdog)) {
 		watchdog_client_reaped(attempts->host.watchdog, status);
 	} else if (attempts->is_helper(attempts->context, pid)) {

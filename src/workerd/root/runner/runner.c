@@ -87,6 +87,23 @@ log_event(struct runner *runner, const struct attempt *attempt, enum message_kin
 		runner->conf.log_event(runner->conf.context, &message);
 }
 
+/* Passes a MSG_PROCESS for the present state of the attempt to receive, which may be NULL. */
+static void
+describe_process(const struct attempt *attempt, void (*receive)(void *context, const struct message *message),
+    void *context)
+{
+	struct message message = { .kind = MSG_PROCESS, .process = { .id = attempt->id, .run = attempt->claim.run } };
+	char group[PATH_MAX];
+
+	if (attempt_state_has_main(&attempt->state)) {
+		message.process.pid = attempt->main.pid;
+		message.process.cgroup = confinement_group_path(&attempt->confinement, group) ? group : NULL;
+		message.process.cpu_before_us = attempt->main.cpu_before_us;
+	}
+	if (receive)
+		receive(context, &message);
+}
+
 void
 runner_each_log(struct runner *runner, void (*each)(void *context, const struct message *message), void *context)
 {
@@ -94,6 +111,8 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 		struct message message = log_message(attempt, MSG_LOG_BEGIN, 0);
 		if (attempt->state.phase != ATTEMPT_ENDED)
 			each(context, &message);
+		if (attempt_state_has_main(&attempt->state))
+			describe_process(attempt, each, context);
 	}
 }
 
@@ -319,7 +338,12 @@ on_attempt_event(void *context, struct attempt *attempt, enum attempt_event even
 		break;
 	case NEWS_STARTED:
 		runner->counts.started++;
+		describe_process(attempt, runner->conf.log_event, runner->conf.context);
 		send_number(runner, MSG_STARTED, attempt->claim.n);
+		break;
+	case NEWS_REAPED:
+		/* Another task can get the process id and the cgroup long before this attempt has ended. */
+		describe_process(attempt, runner->conf.log_event, runner->conf.context);
 		break;
 	case NEWS_STDOUT:
 	case NEWS_STDERR:

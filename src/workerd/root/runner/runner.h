@@ -34,7 +34,7 @@ struct runner_conf {
 	/* Callbacks, each of which may be NULL. context is their first argument. */
 	void *context;
 	void (*registers)(void *context); /* the coordinator has a session and is registering the worker */
-	/* Receives MSG_LOG_BEGIN, MSG_LOG_FILE and MSG_LOG_END for each attempt. */
+	/* Receives MSG_LOG_BEGIN, MSG_LOG_FILE, MSG_PROCESS and MSG_LOG_END for each attempt. */
 	void (*log_event)(void *context, const struct message *message);
 	/*
 	 * Starts the HTTP process, on address unless another address is configured. Returns the address at which
@@ -89,5 +89,8 @@ void runner_send_queues(struct runner *runner);
 void runner_abandon(struct runner *runner, int exit_code);
 /* Starts a removal from scratch_remove_stale(), which may be NULL, and takes ownership of it. */
 void runner_remove_stale(struct runner *runner, struct scratch_directory *removal);
-/* Calls each with a MSG_LOG_BEGIN message for every attempt whose output is not complete. */
+/*
+ * Calls each with a MSG_LOG_BEGIN message for every attempt whose output is not complete, and then with a MSG_PROCESS
+ * message if that attempt has a main process.
+ */
 void runner_each_log(struct runner *runner, void (*each)(void *context, const struct message *message), void *context);

@@ -4,7 +4,11 @@
  * endpoints of daemon/web.h. It has no ZooKeeper session and cannot modify tasks. The runner reports which attempts are
  * running.
  *
- * daemon/log_response.h describes the requests for output.
+ * daemon/log_response.h describes the requests for output. One further request needs the same token:
+ *
+ *     GET /log/<id>/<attempt>/process
+ *         A JSON object with the members pid, cpu_seconds and memory_bytes of a running attempt. Unknown values are
+ *         left out, so the object is empty if the attempt has no main process. Version 1.0 responds with status 404.
  */
 #include "config.h"
 
@@ -22,11 +26,13 @@
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "base/members.h"
 #include "base/tls.h"
 #include "codec/path.h"
 #include "core/util/alloc.h"
 #include "daemon/log_response.h"
 #include "daemon/web.h"
+#include "io/cgroup.h"
 #include "io/channel.h"
 #include "io/directory.h"
 #include "io/file_watch.h"
@@ -45,11 +51,19 @@
 
 #define KEY_SIZE (ID_MAX + 1 + ATTEMPT_DIGITS + 1) /* <id>/<attempt> */
 
+/* The main process of an attempt, as MSG_PROCESS describes it. A zeroed struct means that there is none. */
+struct attempt_process {
+	pid_t pid;
+	char *cgroup; /* owned; may be NULL */
+	int64_t cpu_before_us;
+};
+
 struct attempt_log {
 	char key[KEY_SIZE];
 	bool running;
 	bool has_file[CAPTURE_STREAMS]; /* the file has been created */
-	UT_hash_handle hh;              /* ordered by the time of the last begin or end message */
+	struct attempt_process process;
+	UT_hash_handle hh; /* ordered by the time of the last begin or end message */
 };
 
 /* The file of a struct log_part. */
@@ -365,6 +379,41 @@ serve_log(struct log_server *server, struct http_request *request)
 	free_reader(reader);
 }
 
+/* Reads only the files of the cgroup. Those below /proc can block, which would stop the output of all tasks. */
+static json_t *
+measure_process(const struct attempt_process *process)
+{
+	json_t *figures = json_object();
+
+	if (process->pid)
+		put_int(figures, "pid", process->pid);
+	if (!process->cgroup)
+		return figures;
+
+	const int64_t cpu_us = cgroup_read_cpu_us(process->cgroup);
+	const int64_t memory_bytes = cgroup_read_resident_bytes(process->cgroup);
+
+	if (process->cpu_before_us >= 0 && cpu_us >= process->cpu_before_us)
+		put_ms(figures, "cpu_seconds", (cpu_us - process->cpu_before_us) / 1000);
+	if (memory_bytes >= 0)
+		put_int(figures, "memory_bytes", memory_bytes);
+	return figures;
+}
+
+static void
+serve_process(const struct log_server *server, struct http_request *request, const struct log_path *path)
+{
+	char key[KEY_SIZE];
+
+	snprintf(key, sizeof key, "%s/%s", path->id, path->attempt);
+	const struct attempt_log *attempt = find_attempt(server, key);
+	json_auto_t *figures = attempt ? measure_process(&attempt->process) : json_object();
+	char *text = xcheck(json_dumps(figures, JSON_COMPACT | JSON_REAL_PRECISION(15)));
+
+	http_reply_as(request, 200, "application/json", text, strlen(text));
+	free(text);
+}
+
 /* Returns the first segment that the request's token claims to be valid for; see core/worker/log_tokens.h. */
 static unsigned
 find_first_segment(const struct http_request *request)
@@ -407,12 +456,15 @@ on_request(void *context, struct http_request *request)
 	struct log_server *server = context;
 	char queue[QUEUE_NAME_MAX + 1] = "";
 	unsigned long long segment = 0;
+	struct log_path path;
 
 	sscanf(http_path(request), "/log/%32[^.].%18llu", queue, &segment);
 	if (!is_authorized(server, request, queue))
 		http_reply(request, 401, "the bearer token of the task's queue is needed\n");
 	else if (segment < find_first_segment(request))
 		http_reply(request, 404, "no such log\n");
+	else if (log_path_parse(http_path(request) + strlen("/log/"), &path) && strcmp(path.name, "process") == 0)
+		serve_process(server, request, &path);
 	else if (!http_hold(request, queue))
 		http_reply(request, 503, "too many downloads are running, in total or for this queue\n");
 	else
@@ -439,8 +491,24 @@ record_attempt(struct log_server *server, const char *key, bool is_running)
 		if (oldest->running)
 			continue;
 		HASH_DEL(server->attempts, oldest);
+		free(oldest->process.cgroup);
 		free(oldest);
 	}
+}
+
+static void
+record_process(struct log_server *server, const struct message *message)
+{
+	char key[KEY_SIZE];
+
+	snprintf(key, sizeof key, "%s/%u", message->process.id ? message->process.id : "", message->process.run);
+	struct attempt_log *attempt = find_attempt(server, key);
+	if (!attempt)
+		return;
+	free(attempt->process.cgroup);
+	attempt->process = (struct attempt_process){ .pid = message->process.pid,
+		.cgroup = xstrdup(message->process.cgroup),
+		.cpu_before_us = message->process.cpu_before_us };
 }
 
 /*
@@ -479,6 +547,10 @@ on_frame(void *context, const char *data, size_t len)
 	if (message.kind == MSG_SNAPSHOT && message.snapshot.source < WEB_SOURCES && message.snapshot.data) {
 		web_receive_snapshot(server->web, (enum web_source)message.snapshot.source, message.snapshot.data,
 		    message.snapshot.len);
+		return;
+	}
+	if (message.kind == MSG_PROCESS) {
+		record_process(server, &message);
 		return;
 	}
 	if (message.kind != MSG_LOG_BEGIN && message.kind != MSG_LOG_FILE && message.kind != MSG_LOG_END)

@@ -48,6 +48,7 @@ struct watchdog_client;
 enum attempt_event {
 	NEWS_PREPARING,  /* the attempt was accepted; reported by attempts.c */
 	NEWS_STARTED,    /* the main process has been started */
+	NEWS_REAPED,     /* the main process has been reaped; reported by attempts.c */
 	NEWS_KILLED,     /* the attempt was killed while CLEARING; the host must kill its orphaned processes */
 	NEWS_STDOUT,     /* the file for standard output exists now */
 	NEWS_STDERR,     /* the file for standard error exists now */
@@ -90,6 +91,7 @@ struct main_process {
 	struct spawn_error *error; /* whether it has executed the command; NULL before RUNNING and when ENDED */
 	uid_t only_uid;            /* the user that all its descendants must have, or (uid_t)-1 if they can change it */
 	uint64_t memory_max;       /* its RLIMIT_DATA in bytes, used if the cgroup cannot limit memory; 0 = none */
+	int64_t cpu_before_us;     /* the CPU time that earlier tasks have used in its cgroup; -1 = unknown */
 	int status;                /* from wait(2); valid from CLEARING on */
 	bool out_of_memory;        /* it failed, and the OOM killer has killed a process in its cgroup */
 };

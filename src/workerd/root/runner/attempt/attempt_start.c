@@ -21,6 +21,7 @@
 #include "codec/shell_text.h"
 #include "codec/template.h"
 #include "core/util/alloc.h"
+#include "io/cgroup.h"
 #include "io/clock.h"
 #include "workerd/common/secrets.h"
 #include "workerd/root/runner/attempt/attempt_outcome.h"
@@ -375,6 +376,7 @@ static bool
 confine_process(struct attempt *attempt, struct spawn *request)
 {
 	struct confinement *confinement = &attempt->confinement;
+	char group[PATH_MAX];
 
 	confinement_choose_group(confinement, confinement_is_default(confinement));
 	if (!confinement_apply(confinement, request)) {
@@ -385,6 +387,7 @@ confine_process(struct attempt *attempt, struct spawn *request)
 		request->environ =
 		    environment_add_memory_limit(&attempt->spec_arena, request->environ, confinement->memory_bytes);
 	attempt->main.memory_max = request->memory_max;
+	attempt->main.cpu_before_us = confinement_group_path(confinement, group) ? cgroup_read_cpu_us(group) : -1;
 	attempt->main.only_uid = request->no_new_privileges ? confinement->identity.uid : (uid_t)-1;
 	return true;
 }

@@ -110,6 +110,12 @@ confinement_apply(struct confinement *confinement, struct spawn *request)
 	return true;
 }
 
+bool
+confinement_group_path(const struct confinement *confinement, char path[PATH_MAX])
+{
+	return confinement->group_number && cgroup_child_path(confinement->parent, confinement->group, path);
+}
+
 void
 confinement_kill(const struct confinement *confinement)
 {

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -50,6 +51,8 @@ void confinement_choose_group(struct confinement *confinement, bool may_reuse);
  * a warning, clears its name and returns true.
  */
 bool confinement_apply(struct confinement *confinement, struct spawn *request);
+/* Writes the absolute path of the cgroup. Returns false if there is none. */
+bool confinement_group_path(const struct confinement *confinement, char path[PATH_MAX]);
 /* Sends SIGKILL to the processes in the cgroup, if there is one. */
 void confinement_kill(const struct confinement *confinement);
 /* Returns whether the kernel's OOM killer has killed a process in the cgroup. */
