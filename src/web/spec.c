@@ -24,7 +24,8 @@
 #include "web/settings.h"
 
 /* The methods of lib/api/console.json. None of them has items. */
-#define CONSOLE_METHODS "cluster.history cluster.overview failure.list input.read job.get run.get store.problems"
+#define CONSOLE_METHODS \
+	"cluster.history cluster.overview failure.list input.read job.get run.get store.problems task.measure"
 
 static json_t *spec;
 

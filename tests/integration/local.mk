@@ -219,6 +219,7 @@ EXTRA_DIST += \
 	%D%/worker/test_containers.py \
 	%D%/worker/test_gpus.py \
 	%D%/worker/test_logins.py \
+	%D%/worker/test_measuring.py \
 	%D%/worker/test_old_kernels.py \
 	%D%/worker/test_orphans.py \
 	%D%/worker/test_users.py \

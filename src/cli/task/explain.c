@@ -385,7 +385,7 @@ print_explanation(const json_t *task, bool first)
 static int
 cmd_explain(int argc, char **argv)
 {
-	const int code = task_query("task.explain", json_object(), argv, print_explanation);
+	const int code = task_query("task.explain", json_object(), argv, print_explanation, NULL);
 
 	if (only_failure)
 		print_retry(only_failure);

@@ -184,6 +184,23 @@ print_usage(const json_t *task)
 		print_out("Files     %s returned; 'zkq get' fetches them\n", format_size(task, "files_bytes", size[0]));
 }
 
+/* Prints a line such as "pid 4711  cpu 12.345 s  memory 640 MiB", with a dash for each unknown value. */
+static void
+print_process(const json_t *process)
+{
+	char pid[32] = "-", cpu[32] = "-", memory[SIZE_TEXT] = "-";
+
+	if (!process)
+		return;
+	if (json_object_get(process, "pid"))
+		snprintf(pid, sizeof pid, "%lld", get_count(process, "pid"));
+	if (json_object_get(process, "cpu_seconds"))
+		snprintf(cpu, sizeof cpu, "%.3f s", get_real(process, "cpu_seconds"));
+	if (json_object_get(process, "memory_bytes"))
+		format_size(process, "memory_bytes", memory);
+	print_out("Process   pid %s  cpu %s  memory %s\n", pid, cpu, memory);
+}
+
 static void
 print_totals(const char *id, const json_t *job)
 {
@@ -342,6 +359,7 @@ static void
 print_progress(const json_t *task)
 {
 	print_state(task);
+	print_process(json_object_get(task, "process"));
 	if (get_string(task, "error_line")) {
 		print_labelled("Error", "%s  (--error %s)", get_string(task, "error_line"),
 		    get_string(task, "error_hash"));
@@ -416,7 +434,13 @@ show_tasks(int argc, char **argv)
 
 	if (state_is_id)
 		return cli_usage("-s selects tasks by state; use --short to print one line for each task");
-	return task_query("task.get", json_pack("{si}", "totals_up_to", brief ? 0 : TOTALS_MAX), argv, print_task);
+
+	json_t *request = json_pack("{si}", "totals_up_to", brief ? 0 : TOTALS_MAX);
+	struct measurer measurer = { 0 };
+	const int code = task_query("task.get", request, argv, print_task, brief ? NULL : &measurer);
+
+	measure_free(&measurer);
+	return code;
 }
 
 const struct command command_show = {

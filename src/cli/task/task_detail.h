@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cli/common/task_view.h"
+#include "cli/task/measure.h"
 
 /* Prints the label, padded, and the text without a newline. Characters that could affect a terminal are escaped. */
 void print_labelled(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -23,10 +24,13 @@ void task_print_job(const json_t *task);
  */
 void task_print_conditions(const json_t *task);
 
+typedef void task_print_fn(const json_t *task, bool first);
+
 /*
  * A complete command: calls a method with the selector of the command line, and passes each task to print, or prints
- * the reply with --json. Takes ownership of request. Returns the exit code.
+ * the reply with --json. Running tasks are measured first, unless measurer is NULL. Takes ownership of request.
+ * Returns the exit code.
  */
-int task_query(const char *method, json_t *request, char **operands, void (*print)(const json_t *task, bool first));
+int task_query(const char *method, json_t *request, char **operands, task_print_fn *print, struct measurer *measurer);
 /* Prints a line on standard output, escaped. */
 void print_line(const char *format, ...) __attribute__((format(printf, 1, 2)));

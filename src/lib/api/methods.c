@@ -58,6 +58,7 @@
 	X(task_hold) \
 	X(task_list) \
 	X(task_manifest) \
+	X(task_measure) \
 	X(task_migrate) \
 	X(task_output) \
 	X(task_release) \

@@ -17,7 +17,12 @@ OLD, NEW = "1.0.0", "the version under test"
 REFUSAL = re.compile(rb"([a-z]+\.[a-z_]+)(?: has no parameter '(\w+)'|: no such method)")
 # The pairs of a method and a member (None for the method itself) that a client may try although the user has not asked
 # for a new feature. After the refusal, the client must do its work without them.
-FALLBACKS = {("identity.get", None), ("schedule.set", "known_followers"), ("store.problems", None)}
+FALLBACKS = {
+    ("identity.get", None),
+    ("schedule.set", "known_followers"),
+    ("store.problems", None),
+    ("task.measure", None),
+}
 DEADLINE_S = 120
 
 

@@ -81,23 +81,30 @@ fetch_await_source(struct zkq_call *call, const struct fetch *fetch, int *error)
 
 /* ---- the request ---- */
 
+int
+fetch_read_endpoint(struct zkq_call *call, struct node node, struct http_endpoint *endpoint)
+{
+	const struct arena_mark mark = arena_mark(&call->arena);
+	const struct zk_reply *znode = call_get(call, node, REC_BYTES);
+	const int error = call_await(call);
+	json_auto_t *record = parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
+
+	http_read_endpoint(record, "log", endpoint);
+	arena_release(&call->arena, mark);
+	return error;
+}
+
 static int
 read_address(struct zkq_call *call, struct fetch *fetch)
 {
-	const struct arena_mark mark = arena_mark(&call->arena);
 	struct task_id id;
 
 	id_parse(fetch->options->id, &id);
 	const bool is_worker = fetch->options->store->right == STORE_OUTPUT;
 	const struct node node =
 	    is_worker ? node_filekey(id.queue, fetch->worker) : node_logkey(id.queue, fetch->worker);
-	const struct zk_reply *znode = call_get(call, node, REC_BYTES);
-	const int error = call_await(call);
-	json_auto_t *record = parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, 0, NULL);
 
-	http_read_endpoint(record, "log", &fetch->endpoint);
-	arena_release(&call->arena, mark);
-	return error;
+	return fetch_read_endpoint(call, node, &fetch->endpoint);
 }
 
 /* Writes the path that requests the incomplete streams, and prepares for the response. */

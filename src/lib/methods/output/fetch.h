@@ -59,6 +59,11 @@ struct fetch {
 	size_t frame_left;
 };
 
+/*
+ * Reads the address and the token that a worker has announced in node, its node_logkey() or node_filekey(). Returns
+ * ZKQ_OK or an error of call_read(). The address is empty if the znode is missing, unreadable or invalid.
+ */
+int fetch_read_endpoint(struct zkq_call *call, struct node node, struct http_endpoint *endpoint);
 /* Marks the wanted streams as incomplete, so that the next request continues them. */
 void fetch_expect_more(struct fetch *fetch);
 bool fetch_is_complete(const struct fetch *fetch);
