@@ -29,6 +29,7 @@ EXTRA_DIST += \
 	%D%/console/test_reading.py \
 	%D%/console/test_runs.py \
 	%D%/console/test_sign_in.py \
+	%D%/console/test_submit.py \
 	%D%/definitions/__init__.py \
 	%D%/definitions/localinputs.py \
 	%D%/definitions/taskfields.py \

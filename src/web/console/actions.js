@@ -4,7 +4,7 @@
 import { beginAction } from './confirm.js';
 import { h } from './dom.js';
 import { shellLine } from './format.js';
-import { amend, page } from './page.js';
+import { amend, go, page, param } from './page.js';
 import { queueOf } from './preview.js';
 import { T } from './strings.js';
 import { command, isLive, markOf } from './widgets.js';
@@ -13,11 +13,16 @@ const S = T.actions;
 const TEAM_METHODS = /^(task\.|schedule\.|queue\.(pause|resume))/;
 const REPEATS_PAGE = /^zkq (show|logs|explain|(cron|queue|worker) show) /;
 
+/** The names of the queues to which the actions of this user are limited, or nothing if they are not limited. */
+export function actionQueues() {
+	const { action_queues, queue } = page.status;
+	return action_queues ?? (queue && [queue]);
+}
+
 /** The key of a team acts only on its own queue, and cannot change the settings of that. A user may have several. */
-function mayCall(method, queue) {
-	const { allow_actions, action_queues, queue: ownQueue } = page.status;
-	const own = action_queues ?? (ownQueue && [ownQueue]);
-	return allow_actions && (!own || (TEAM_METHODS.test(method) && own.includes(queue ?? own[0])));
+export function mayCall(method, queue) {
+	const own = actionQueues();
+	return page.status.allow_actions && (!own || (TEAM_METHODS.test(method) && own.includes(queue ?? own[0])));
 }
 
 function isAllowed({ method, request }) {
@@ -62,11 +67,29 @@ export const iconControl = ({ action }) =>
 		h('svg', { width: 8, height: 8, 'aria-hidden': true }, h('path', { d: RUN_ICON })),
 	);
 
-export const controls = (steps, subject) =>
+/** buttons follow those of the steps. */
+export const controls = (steps, subject, ...buttons) =>
 	h(
 		'div.inline.commands',
 		steps.filter(Boolean).map(step => control(step, subject)),
+		buttons,
 	);
+
+/** The button that opens submit.js, for a user who may submit to the queue, or without a queue to any. */
+export const submitButton = queue =>
+	mayCall('task.submit', queue) &&
+	h('button.verb', { onclick: () => param('submit') || go(amend({ submit: 1 })) }, T.submit.title);
+
+/** The button that asks for another priority, if the task has not started and the user may change it. */
+export function priorityButton(task, subject) {
+	const action = { method: 'task.update', request: { ids: [task.id] }, values: { priority: task.priority } };
+	return (
+		markOf(task.state) === 'waiting' &&
+		task.priority != null &&
+		isAllowed(action) &&
+		verbButton(action, subject)
+	);
+}
 
 export const queueStep = (verb, queue) => ({
 	command: ['zkq', 'queue', verb, queue],

@@ -38,7 +38,8 @@ const inert = value => (value instanceof Object && !(value instanceof Descriptio
 
 /**
  * Describes an element: h('td.number', { title }, 'text', child). Attributes are optional; "key" identifies the
- * element among its siblings, and "on..." are handlers. Lists of children are flattened; null and false are omitted.
+ * element among its siblings, "on..." are handlers, and ".value" is the exact text of a field. Lists of children are
+ * flattened; null and false are omitted.
  */
 export function h(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
@@ -48,12 +49,18 @@ export function h(selector, ...children) {
 	return Object.assign(new Description(), { tag, selector, key, attributes, children });
 }
 
+/** Text that the user has just typed is not assigned again, which could disturb an input method. */
+function setText(field, text) {
+	if (field.value !== text) field.value = text;
+}
+
 function setAttributes(element, attributes) {
 	const old = element.described?.attributes ?? {};
 	for (const name in { ...old, ...attributes }) {
 		const value = attributes[name];
 		if (value === old[name]) continue;
 		if (name.startsWith('on') || name === 'checked') element[name] = value;
+		else if (name === '.value') setText(element, value);
 		else if (present(value)) element.setAttribute(name, visible(value));
 		else element.removeAttribute(name);
 	}

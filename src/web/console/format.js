@@ -68,12 +68,26 @@ export function stopwatch(length) {
 	return length < HOUR ? rest.replace(/^0/, '') : `${Math.floor(length / HOUR)}:${rest}`;
 }
 
-/** Quotes one argument for sh. Control characters are produced by printf, so a pasted command has none. */
+const PRINTF_ESCAPES = { '\n': '\\n', '\t': '\\t', '\\': '\\\\', '%': '%%' };
+
+/** Escapes what printf or the quotes around its format would interpret. An interactive shell may also expand "!". */
+function printfFormat(text) {
+	const octal = character =>
+		[...new TextEncoder().encode(character)].map(byte => '\\' + byte.toString(8).padStart(3, '0')).join('');
+	return text
+		.replace(/^-|[\n\t\\%'!]/g, character => PRINTF_ESCAPES[character] ?? octal(character))
+		.replace(HIDDEN, octal);
+}
+
+/**
+ * Quotes one argument for sh. Control characters are produced by printf, so a pasted command has none. The shell drops
+ * the line feeds at the end of such an argument.
+ */
 function quote(word) {
 	if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
-	if (word.search(HIDDEN) < 0 && !/[\t\n]/.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
-	const octal = [...new TextEncoder().encode(word)].map(byte => '\\' + byte.toString(8).padStart(3, '0'));
-	return `"$(printf '${octal.join('')}')"`;
+	const [, option = '', text] = /^(--[a-z-]+=)?(.*)$/s.exec(word);
+	if (text.search(HIDDEN) < 0 && !/[\t\n]/.test(text)) return `${option}'${text.replaceAll("'", "'\\''")}'`;
+	return `${option}"$(printf '${printfFormat(text)}')"`;
 }
 
 export const shellLine = argv => argv.map(quote).join(' ');

@@ -38,9 +38,11 @@ function addOutcome(title, state, errors = []) {
 /** Reports an action that was not attempted. */
 export const reportFailure = (title, error) => addOutcome(title, 'failed', [error]);
 
+/** An error without a code comes from the browser, which cannot know whether the request has arrived. */
+export const isInDoubt = ({ code }) => !code || code === 'OutcomeUnknown' || code === 'Timeout';
+
 function stateOf(method, results, errors) {
-	// An error without a code comes from the browser, which cannot know whether the request has arrived.
-	if (errors.some(({ code }) => !code || code === 'OutcomeUnknown' || code === 'Timeout')) return 'unknown';
+	if (errors.some(isInDoubt)) return 'unknown';
 	if (errors.length === results.length) return 'failed';
 	if (errors.length > 0) return 'partial';
 	if (method === 'task.retry' || method === 'schedule.run') return 'submitted';

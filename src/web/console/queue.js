@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One queue: its usage, its limits, its settings and its tasks.
 
-import { controls, queueStep } from './actions.js';
+import { controls, queueStep, submitButton } from './actions.js';
 import { alerts, options, pairs } from './definition.js';
 import { h } from './dom.js';
 import { SECOND, bytes, duration, number, when } from './format.js';
@@ -82,7 +82,11 @@ export function render({ queues, limits, list }) {
 			T.column.queue,
 			queue.name,
 			S.state(queue),
-			controls([queueStep(queue.paused ? 'resume' : 'pause', queue.name)]),
+			controls(
+				[queueStep(queue.paused ? 'resume' : 'pause', queue.name)],
+				null,
+				submitButton(queue.name),
+			),
 		),
 		h('div.panels', usage(queue), limitSection(queue, limits?.items ?? []), settings(queue)),
 		list && liveTasks(list, { queue: queue.name }),

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // One task: its state and the reason for it, its attempts and its definition, beside its output.
 
-import { controls, taskSteps } from './actions.js';
+import { controls, priorityButton, taskSteps } from './actions.js';
+import { call } from './api.js';
 import { box, drawing, vertical } from './charts.js';
 import { alerts, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
-import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
+import { SECOND, UNKNOWN, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
 import { address, go, jobAddress, page, param, pathId, queueAddress, routeOf, taskAddress } from './page.js';
 import { predecessors, scheduleWatch, stageAddress } from './stages.js';
@@ -29,6 +30,7 @@ import {
 export { afterUpdate } from './output.js';
 
 const MAX_ATTEMPTS = 20; // a service may have been restarted many times
+const MEASURE_PAUSE = 3 * SECOND; // between the reply of a worker and the next request
 const S = T.task;
 
 /** The attempts that have started, latest first. The task object itself describes the current or final one. */
@@ -108,6 +110,36 @@ const attemptRows = attempts =>
 		);
 	});
 
+let measurement = {}; // { key, process, isPending, time }, for the attempt that has been shown last
+
+/**
+ * Returns the latest figures of a running task, and asks its worker for new ones when they are due. They are not in
+ * ZooKeeper, so no event reports a change. The requests end with the calls of this function, as in a hidden tab.
+ */
+function measure({ id, worker, attempt }) {
+	const key = `${id} ${attempt}`;
+	if (measurement.key !== key) measurement = { key, process: {}, time: -Infinity };
+	const current = measurement;
+	if (!current.isPending && performance.now() - current.time >= MEASURE_PAUSE) {
+		current.isPending = true;
+		call('task.measure', { id, worker, attempt }).then(({ process = {} }) => {
+			Object.assign(current, { process, isPending: false, time: performance.now() });
+			page.redraw();
+		});
+	}
+	return current.process;
+}
+
+function processRows(task) {
+	if (markOf(task.state) !== 'running' || task.reason === 'NotStarted' || !task.worker) return [];
+	const { pid, cpu_seconds, memory_bytes } = measure(task);
+	return [
+		[S.pid, pid ? h('code', pid) : UNKNOWN],
+		[S.cpuTime, duration(cpu_seconds * SECOND)],
+		[S.memory, memory_bytes == null ? UNKNOWN : bytes(memory_bytes)],
+	];
+}
+
 const describeResource = ([name, amount]) => `${name}=${name === 'mem' ? bytes(amount) : amount}`;
 
 function details(task, job, stage) {
@@ -146,6 +178,7 @@ function details(task, job, stage) {
 				', ',
 			),
 		],
+		...processRows(task),
 		[S.used, task.max_rss_bytes && S.usage(bytes(task.max_rss_bytes), duration(task.cpu_seconds * SECOND))],
 		[T.column.queue, link(queueAddress(task.queue), T.queue(task.queue, task.priority))],
 		[
@@ -206,7 +239,7 @@ export function render({ explanation, job, schedule, output, errors }) {
 			),
 			h('h1', taskName(task)),
 			stateLine(task),
-			canChange && controls(taskSteps([task]), taskName(task)),
+			canChange && controls(taskSteps([task]), taskName(task), priorityButton(task, taskName(task))),
 			markOf(task.state) === 'running' &&
 				(usual > 0 || limit > 0) &&
 				timeBar(runTime(task), usual, limit),

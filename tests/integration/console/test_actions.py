@@ -155,6 +155,13 @@ class Actions(unittest.TestCase):
         press(page, "Release")
         take_outcome(page, "done.")
         self.assertEqual(states()[1], "waiting")
+        for present, priority in ("5", 0), ("0", 9):
+            press(page, "Change priority", "Change the priority of train?")
+            self.assertEqual(page.run("return document.querySelector('.confirm select').value"), present)
+            confirm(page, priority=priority)
+            take_outcome(page, ": done.")
+            self.assertEqual(status(cluster, tasks[1])["priority"], priority)
+            page.wait_for_text("priority %d" % priority, selector="dl")
 
     def check_job(self, cluster, page):
         fixed = pathlib.Path(cluster.folder, "fixed")
@@ -230,6 +237,7 @@ class Actions(unittest.TestCase):
     def test_objects(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             self.check_schedule(cluster, page)
+            self.check_variable_names(cluster, page)
             self.check_definitions(cluster, page)
             self.check_queue(cluster, page)
             self.check_workers(cluster, page)
@@ -261,6 +269,26 @@ class Actions(unittest.TestCase):
         press(page, "Resume")
         take_outcome(page, "done.")
         self.assertFalse(items(cluster, "cron", "list")[0]["paused"])
+
+    def check_variable_names(self, cluster, page):
+        """The dialog of "Run now" has the names of the variables of all stages, and none of their values."""
+        path = pathlib.Path(cluster.folder, "load.yaml")
+        path.write_text(
+            "env: {REGION: value1}\nstages: {a: {shell: 'true', env: {TABLE: value2}}, b: {shell: 'true'}}", "ascii"
+        )
+        for name, arguments, names in (
+            ("single", ["-e", "TOKEN=value3", "-e", "LEVEL=value4", "true"], "LEVEL, TOKEN"),
+            ("array", ["-e", "PART=value5", "--array=1-2", "true"], "PART"),
+            ("load", ["-e", "MODE=value6", "--file=%s" % path], "MODE, REGION, TABLE"),
+        ):
+            zkq(cluster, "cron", "set", name, RARELY, *arguments)
+            page.visit("/schedules?queue=default&name=" + name, name + ":")
+            press(page, "Run now", "The schedule sets")
+            self.assertEqual(page.text(".variables code"), names)
+            self.assertNotRegex(page.run("return document.querySelector('.confirm').outerHTML"), r"value\d")
+            page.press(Keys.ESCAPE)
+            page.wait(lambda: not page.texts(".confirm"), "the dialog is closed")
+            zkq(cluster, "cron", "remove", name)
 
     def check_definitions(self, cluster, page):
         """A schedule shows the order of its stages, and a script that is in the file store."""
@@ -414,6 +442,7 @@ class EveryAction(teamcase.TeamCase):
             "task.cancel": ({"ids": [cancelled]}, lambda: status(cluster, cancelled)["state"] == "cancelled"),
             "task.hold": ({"ids": [held]}, lambda: status(cluster, held)["state"] == "held"),
             "task.release": ({"ids": [released]}, lambda: status(cluster, released)["state"] == "waiting"),
+            "task.update": ({"ids": [held], "priority": 8}, lambda: status(cluster, held)["priority"] == 8),
             "schedule.run": (dict(queue, name="run"), lambda: items(cluster, "status", "-a", "--schedule=run")),
             "schedule.pause": (dict(queue, name="pause"), lambda: find("cron", "pause")["paused"]),
             "schedule.resume": (dict(queue, name="resume"), lambda: not find("cron", "resume")["paused"]),

@@ -281,7 +281,7 @@ class Users(usersfile.UsersCase):
             self.assertNotIn("single sign-on", page.text())
             page.enter_key(self.tokens["alice"])
             page.wait_for_text("Sign out (alice@example.org)", "in-render")
-            self.assertEqual(page.texts("main .verb"), ["Release", "Cancel"])
+            self.assertEqual(page.texts("main .verb"), ["Release", "Cancel", "Change priority"])
             self.assertEqual(page.layout_problems((320, 1000, 1440)), [])
             page.visit("/task/" + tasks["sales"], "in-sales", "zkq cancel")
             self.assertEqual(page.texts("main .verb"), [])

@@ -4,7 +4,9 @@ import json
 import os
 import unittest
 
+from console import test_submit
 from harness import stories
+from harness.browser import Browser
 from versions import mixed
 from versions.mixed import NEW, OLD
 
@@ -122,6 +124,46 @@ class Features(unittest.TestCase):
             cluster.wait(lambda: "stopping it" in worker.log(), mixed.DEADLINE_S, "the task is being stopped")
             client.zkq("cancel", "--timeout=60s", "--signal=KILL", task)
             self.assertEqual(cluster.result(task)["state"], "cancelled")
+
+    def test_show_without_the_figures_of_a_process(self):
+        """An old worker or an old zkq-web leaves dashes, and causes no error. An old client is not affected."""
+        for worker_version, web_version in (OLD, NEW), (NEW, OLD):
+            with self.subTest(worker=worker_version), mixed.Cluster(worker_version) as cluster:
+                cluster.dispatcher("d1")
+                cluster.worker("w1")
+                cluster.ready(1)
+                cluster.version = web_version
+                cluster.start_web()
+                direct, remote, old = (
+                    mixed.Client(cluster, *arguments)
+                    for arguments in (("direct", NEW, False), ("remote", NEW, True), ("old", OLD, True))
+                )
+                tasks = [direct.submit("sleep", "600") for _ in range(2)]
+                cluster.wait(lambda: all("process" in direct.show(task) for task in tasks), 60, "the tasks run")
+                done = remote.zkq("show", *tasks)
+                self.assertEqual((done.stdout.count("Process   pid -  cpu -  memory -\n"), done.stderr), (2, ""))
+                self.assertEqual(remote.show(tasks[0])["process"], {})
+                if worker_version == NEW:
+                    cluster.wait(lambda: "pid" in direct.show(tasks[0])["process"], 60, "the worker responds")
+                else:
+                    self.assertEqual(direct.show(tasks[0])["process"], {})
+                self.assertEqual(old.show(tasks[0])["state"], "running")
+                self.assertEqual(cluster.recorder.refusals, {("task.measure", None)} if web_version == OLD else set())
+
+    def test_console_with_old_daemons(self):
+        """The console of a new zkq-web submits to an old cluster, and shows dashes for the process."""
+        with mixed.Cluster(OLD) as cluster, Browser() as page:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            cluster.version = NEW
+            cluster.start_web()
+            page.sign_in(cluster.url)
+            test_submit.submit(page, shell="sleep 600", time_limit="1h")
+            page.wait_for_text("Running", "Process ID")
+            page.wait(lambda: test_submit.count_calls(page, "task.measure"), "the worker has been asked")
+            self.assertEqual(test_submit.read_figures(page), ["–"] * 3)
+            self.assertEqual(page.texts(".notice, .outcomes div"), [])
 
     def test_submission_in_several_transactions(self):
         """Each transaction now checks a znode of the previous one, which old daemons must not mind."""
