@@ -10,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
+#include "base/words.h"
 #include "cli/define/job_options.h"
 #include "cli/define/script.h"
 #include "cli/define/task_options.h"
 #include "cli/files/local_files.h"
-#include "cli/returned/permit.h"
+#include "cli/trust/permit.h"
 #include "core/util/alloc.h"
 #include "files/manifest.h"
 
