@@ -31,7 +31,7 @@ add_first_command(struct zkq_call *call, json_t *task)
 	if (has_members && job_member_id(&job, job.data.parts[0].first, &member_id)) {
 		char text[ID_MAX + 1];
 		const char *ids[] = { text };
-		const bool reads_history = history_pause_for_live(call, task);
+		const bool reads_history = history_pause_for_live(call, !job.summary);
 
 		id_write(&member_id, text);
 		get_tasks(call, ids, 1, keep_command, object);
