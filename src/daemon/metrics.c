@@ -162,7 +162,7 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_STORE_HISTORY_RECORDS] = { "zkq_store_history_records_total", METRIC_COUNTER, OF_STORE, { 0 },
 	    "Records of results that this instance has added to the histories of the queues." },
 	[METRIC_STORE_HISTORY_FAILURES] = { "zkq_store_history_failures_total", METRIC_COUNTER, OF_STORE, { 0 },
-	    "Attempts to add results to a history that have failed. The log has the cause." },
+	    "Attempts to add results to a history that have failed; the log has the cause." },
 };
 
 const char *
