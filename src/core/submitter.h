@@ -52,6 +52,7 @@ struct job_step {
 	const struct job_part *part; /* PART: the members to create */
 	const uint32_t *part_segs;   /* COMMIT: for each part, the segment number from the answer to its JOB_PART */
 	size_t data_bytes; /* PART: copy of part->data_bytes, because the part may be freed before the reply arrives */
+	int64_t first_block; /* PART: likewise, of part->blocks[0].first; -1 if it has no block */
 };
 
 struct submit_task {

@@ -317,8 +317,8 @@ find_proof(const struct group *group, struct node *proof)
 	const struct item *first = group->items[0];
 	char block[TOKEN_MAX + 1];
 
-	if (first->job.kind == JOB_PART && first->job.part->block_count > 0) {
-		token_of_member(first->job.token, first->job.part->blocks[0].first, block);
+	if (first->job.kind == JOB_PART && first->job.first_block >= 0) {
+		token_of_member(first->job.token, (uint32_t)first->job.first_block, block);
 		*proof = node_batch(queue, group->seg, block);
 	} else if (group->batch_count > 0) {
 		*proof = node_batch(queue, group->seg, group->batches[0].token);

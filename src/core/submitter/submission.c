@@ -26,8 +26,10 @@ submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char
 	assert(kind != JOB_NONE && part < plan->part_count);
 	if (kind != JOB_BEGIN)
 		memcpy(task.job.token, token, TOKEN_LEN);
-	if (kind == JOB_PART)
-		task.job.data_bytes = plan->parts[part].data_bytes;
+	if (kind == JOB_PART) {
+		task.job.data_bytes = task.job.part->data_bytes;
+		task.job.first_block = task.job.part->block_count > 0 ? (int64_t)task.job.part->blocks[0].first : -1;
+	}
 	if (kind == JOB_COMMIT) {
 		task.key = plan->entry.key;
 		task.idempotency_hash = plan->entry.idempotency_hash;
