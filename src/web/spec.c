@@ -16,15 +16,16 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/log.h"
 #include "base/size.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "web/settings.h"
 
 /* The methods of lib/api/console.json. None of them has items. */
-#define CONSOLE_METHODS "cluster.history cluster.overview failure.list input.read job.get run.get store.problems"
+#define CONSOLE_METHODS \
+	"cluster.history cluster.overview failure.list input.read job.get run.get store.problems task.measure"
 
 static json_t *spec;
 
