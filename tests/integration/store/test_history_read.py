@@ -26,6 +26,8 @@ PIPELINE = {
         "last": {"after": "check", "shell": "echo end | tee end", "return": "end"},
     },
 }
+# The first is the one change that accepts a record. The second asks a worker about a running attempt.
+EXEMPT = "store.prune", "task.measure"
 # The members of a request without which a changing method refuses it.
 ARGUMENTS = {"task.migrate": {"to": "w1"}, "task.signal": {"signal": "HUP"}, "task.update": {"priority": 1}}
 
@@ -35,13 +37,13 @@ def list_parameters(method):
 
 
 def list_methods(changing):
-    """Returns the methods that take the id of a task. store.prune is the one change that accepts a record."""
+    """Returns the methods that take the id of a task."""
     return [
         method
         for method, operation in schema.OPERATIONS.items()
         if {"id", "ids"} & set(list_parameters(method))
         and (operation.get("tags") == ["Changing tasks"]) == changing
-        and method != "store.prune"
+        and method not in EXEMPT
     ]
 
 
