@@ -29,6 +29,7 @@ EXTRA_DIST += \
 	%D%/console/test_reading.py \
 	%D%/console/test_runs.py \
 	%D%/console/test_sign_in.py \
+	%D%/console/test_submit.py \
 	%D%/definitions/__init__.py \
 	%D%/definitions/localinputs.py \
 	%D%/definitions/taskfields.py \
@@ -137,6 +138,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_arrays.py \
 	%D%/jobs/test_ids.py \
 	%D%/jobs/test_rolling.py \
+	%D%/jobs/test_skip_on.py \
 	%D%/jobs/test_stage_names.py \
 	%D%/library/__init__.py \
 	%D%/library/test_c_programs.py \
@@ -146,6 +148,7 @@ EXTRA_DIST += \
 	%D%/manuals/__init__.py \
 	%D%/manuals/test_cookbook.py \
 	%D%/manuals/test_samples.py \
+	%D%/manuals/test_site.py \
 	%D%/manuals/test_tutorial.py \
 	%D%/recovery/__init__.py \
 	%D%/recovery/test_daemons.py \
@@ -215,6 +218,7 @@ EXTRA_DIST += \
 	%D%/versions/test_history_read.py \
 	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
+	%D%/versions/test_skip_on.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
@@ -224,6 +228,7 @@ EXTRA_DIST += \
 	%D%/worker/test_containers.py \
 	%D%/worker/test_gpus.py \
 	%D%/worker/test_logins.py \
+	%D%/worker/test_measuring.py \
 	%D%/worker/test_old_kernels.py \
 	%D%/worker/test_orphans.py \
 	%D%/worker/test_users.py \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sources.c: see sources.h.
+ * sources.c: finds the local files that were sent to the tasks from which a task receives.
  */
 #include "config.h"
 
@@ -8,7 +8,7 @@
 
 #include "cli/files/local_inputs.h"
 #include "cli/returned/fetch.h"
-#include "cli/returned/permit.h"
+#include "cli/trust/permit.h"
 #include "files/manifest_merge.h"
 
 /* The fields of the first member that describe a stage. */

@@ -96,7 +96,7 @@ add_job_totals(struct zkq_call *call, json_t *task)
 	if (!id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
 		return;
 	struct totals totals = { .call = call, .page = xcalloc(REQUESTS_MAX, sizeof *totals.page) };
-	const bool reads_history = history_pause_for_live(call, task);
+	const bool reads_history = history_pause_for_live(call, !job.summary);
 
 	if (add_members(&totals, &job) == ZKQ_OK && !(call->reads_history && history_has_failed(call, job.name))) {
 		json_t *sums = put_value(object, "totals",

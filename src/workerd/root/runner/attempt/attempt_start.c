@@ -21,6 +21,7 @@
 #include "codec/shell_text.h"
 #include "codec/template.h"
 #include "core/util/alloc.h"
+#include "io/cgroup.h"
 #include "io/clock.h"
 #include "workerd/common/secrets.h"
 #include "workerd/root/runner/attempt/attempt_outcome.h"
@@ -237,18 +238,19 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 	const struct scratch_directory *directory = attempt->directory;
 	const bool restores = attempt_start_may_pass_on(attempt);
 	const bool checks_shared = attempt->spec.share && attempt->outcome.state == STATE_DONE;
+	/* A stage that had nothing to do returns no files. */
+	const char *const *patterns = attempt->outcome.state == STATE_SKIPPED ? NULL : attempt->spec.returns;
 
 	assert(!attempt->transfer);
-	if (process->error->error || interrupted ||
-	    !(attempt->spec.returns || reads_output || restores || checks_shared))
+	if (process->error->error || interrupted || !(patterns || reads_output || restores || checks_shared))
 		return;
-	const int stager_fd = attempt->spec.returns ? connect_stager(attempt) : 0;
+	const int stager_fd = patterns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,
 	    &(struct transfer_conf){
 		.kind = TRANSFER_COLLECT,
 		.queue = attempt->claim.queue,
 		.confinement = &attempt->confinement,
-		.directory = attempt->spec.returns ? working_directory(attempt) : "/",
+		.directory = patterns ? working_directory(attempt) : "/",
 		.scratch_directory = task_io_setup(attempt->io)->directory,
 		.fds = { [TRANSFER_FEED] = stager_fd,
 		    [TRANSFER_FILE] = task_io_setup(attempt->io)->archive_fd,
@@ -258,7 +260,7 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		.on_done = on_done,
 		.context = attempt,
 		.id = attempt->id,
-		.patterns = attempt->spec.returns,
+		.patterns = patterns,
 		.output_files = { reads_output ? attempt->output_files[0] : NULL,
 		    reads_output ? attempt->output_files[1] : NULL },
 	    });
@@ -374,6 +376,7 @@ static bool
 confine_process(struct attempt *attempt, struct spawn *request)
 {
 	struct confinement *confinement = &attempt->confinement;
+	char group[PATH_MAX];
 
 	confinement_choose_group(confinement, confinement_is_default(confinement));
 	if (!confinement_apply(confinement, request)) {
@@ -384,6 +387,7 @@ confine_process(struct attempt *attempt, struct spawn *request)
 		request->environ =
 		    environment_add_memory_limit(&attempt->spec_arena, request->environ, confinement->memory_bytes);
 	attempt->main.memory_max = request->memory_max;
+	attempt->main.cpu_before_us = confinement_group_path(confinement, group) ? cgroup_read_cpu_us(group) : -1;
 	attempt->main.only_uid = request->no_new_privileges ? confinement->identity.uid : (uid_t)-1;
 	return true;
 }
