@@ -8,6 +8,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/json_given_up.h"
 #include "codec/path.h"
 #include "core/model/plan.h"
 #include "core/model/problem.h"
@@ -51,6 +52,19 @@ read_actions(struct reader *reader, void *record)
 		    (struct class_ref){ text_hash(class_texts[i], strlen(class_texts[i])), class_texts[i] };
 }
 
+/* entry is the JSON of a job's entry. */
+static void
+write_given_up(struct text *text, const char *entry)
+{
+	json_auto_t *parsed = json_read_parse(text->arena, entry, strlen(entry), NULL);
+	const char *names = given_up_format_names(text->arena, parsed);
+
+	if (!names)
+		return;
+	text_bool(text, "given_up", true);
+	text_string(text, "given_up_members", names);
+}
+
 /* Omits the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
 static void
 write_result(struct text *text, struct rec_result result)
@@ -70,6 +84,8 @@ write_result(struct text *text, struct rec_result result)
 			text_string(text, "member_name",
 			    spec.has_index ? arena_printf(text->arena, "%s[%d]", spec.label, spec.index) : spec.label);
 	}
+	if (result.job && result.task)
+		write_given_up(text, result.task);
 	result.definition = result.definition ? result.definition : result.task;
 	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
 	text_string(text, "error_hash", result.error_line ? error_hash(result.error_line, hash) : NULL);
@@ -185,7 +201,7 @@ abbreviate_event(const json_t *event)
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
 		"reason", "error_line", "error_hash", "worker", "stage", "member_name", "item", "hook_of", "code",
 		"title", "detail", "missed", "scheduled_time", "date", "time_of_day", "variant", "gaps",
-		"other_failures", "reason_code" };
+		"other_failures", "reason_code", "given_up_members" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
 	json_t *brief = json_object();
 

@@ -10,6 +10,7 @@ libcodec_a_SOURCES = \
 	%D%/json.c %D%/json.h \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
+	%D%/json_given_up.c %D%/json_given_up.h \
 	%D%/json_hook.c \
 	%D%/json_hook_settings.c \
 	%D%/json_job.c \

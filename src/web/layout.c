@@ -18,7 +18,7 @@
  */
 #define SQUARES_MAX 6000
 /* A square shows the state of its members that comes last here. */
-#define STATES_BY_URGENCY "dc?whrWRf"
+#define STATES_BY_URGENCY "dgc?whrWRf"
 /* These limits keep the reply below 100 kB. */
 #define UNAVAILABLE_MAX 25
 #define WORKERS_PER_REASON_MAX 20

@@ -368,6 +368,9 @@ on_task_end(struct exchange *exchange, json_t *reply)
 		send_line(exchange,
 		    "warning: processes that outlived the main process were killed, so their work may be "
 		    "incomplete; see ORPHANED PROCESSES in zkq-guarantees(7)");
+	if (get_bool(task, "given_up"))
+		send_line(exchange, "warning: given up in a retry, without running: %s",
+		    get_string_or(json_object_get(task, "job"), "given_up_members", "this member"));
 	if (reason && code != EXIT_OK && !has_string(task, "state", reason))
 		send_line(exchange, "reason: %s", reason);
 	if (task)

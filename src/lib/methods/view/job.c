@@ -15,6 +15,7 @@
 #include <sys/param.h>
 
 #include "base/words.h"
+#include "codec/json_given_up.h"
 #include "core/tree/claim.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
@@ -34,7 +35,7 @@
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
 	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
-	"date time_of_day job"
+	"date time_of_day job given_up"
 
 /* A job can have a million members, so each state is encoded as one character; see api/console.json. */
 enum symbol {
@@ -44,6 +45,7 @@ enum symbol {
 	SYMBOL_RUNNING = 'r',
 	SYMBOL_RUNNING_AGAIN = 'R',
 	SYMBOL_DONE = 'd',
+	SYMBOL_GIVEN_UP = 'g',
 	SYMBOL_FAILED = 'f',
 	SYMBOL_SKIPPED = 'c', /* or cancelled */
 	SYMBOL_UNKNOWN = '?',
@@ -61,6 +63,7 @@ struct job_view {
 	struct job_info job;    /* the shown try */
 	const struct job *live; /* in the snapshot; NULL if the job has ended */
 	uint8_t *ends;          /* otherwise, as of job_member_states() */
+	bool *given_up;         /* by member number */
 	json_t *stages;
 	struct sample *samples;
 	int sample_count, sample_room;
@@ -252,6 +255,8 @@ symbol_of_member(const struct job_view *view, uint32_t number)
 		return symbol_of(state, task->runs != 0);
 	if (!states_known && !is_kept(view, number))
 		return SYMBOL_UNKNOWN;
+	if (state == STATE_DONE && view->given_up[number])
+		return SYMBOL_GIVEN_UP;
 	return symbol_of(state, false);
 }
 
@@ -306,6 +311,7 @@ examine_stage(struct job_view *view, json_t *stage)
 	const int size = (int)get_count(stage, "size");
 	const int failure_weight = 1 + (int)get_count(view->call->reply, "failed") / SAMPLE_SIZE;
 	int done = 0;
+	int given_up = 0;
 	int skipped = 0;
 	int failed = 0;
 	int running = 0;
@@ -316,14 +322,16 @@ examine_stage(struct job_view *view, json_t *stage)
 	EACH_NUMBER (number, get_string(stage, "numbers")) {
 		const enum symbol symbol = symbol_of_member(view, number);
 		const bool waits = symbol == SYMBOL_WAITING || symbol == SYMBOL_WAITING_AGAIN || symbol == SYMBOL_HELD;
-		const bool wants_times = !waits && (position % weight == 0 || position == size - 1);
+		const bool wants_times =
+		    !waits && symbol != SYMBOL_GIVEN_UP && (position % weight == 0 || position == size - 1);
 		const bool wants_error = symbol == SYMBOL_FAILED && failed % failure_weight == 0;
 
 		if (wants_times || wants_error)
 			plan_sample(view, stage, number);
 
 		position++;
-		done += symbol == SYMBOL_DONE;
+		done += symbol == SYMBOL_DONE || symbol == SYMBOL_GIVEN_UP;
+		given_up += symbol == SYMBOL_GIVEN_UP;
 		skipped += symbol == SYMBOL_SKIPPED;
 		failed += symbol == SYMBOL_FAILED;
 		running += symbol == SYMBOL_RUNNING || symbol == SYMBOL_RUNNING_AGAIN;
@@ -334,6 +342,7 @@ examine_stage(struct job_view *view, json_t *stage)
 
 	put_int(stage, "kept", kept);
 	put_int(stage, "done", done);
+	put_int(stage, "given_up", given_up);
 	put_int(stage, "skipped", skipped);
 	put_int(stage, "failed", failed);
 	put_int(stage, "running", running);
@@ -512,6 +521,10 @@ describe_members(struct job_view *view, const json_t *task)
 	if (error != ZKQ_OK)
 		return error;
 
+	view->given_up = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *view->given_up);
+	EACH_NUMBER (number, given_up_list_numbers(&view->call->arena, json_object_get(task, "task")))
+		view->given_up[number] = true;
+
 	EACH_ITEM (stage, view->stages) {
 		put_suffix(stage, names);
 		examine_stage(view, stage);
@@ -649,6 +662,7 @@ run_get(struct zkq_call *call, const json_t *request)
 	job_info_free(&view.job);
 	free(view.samples);
 	free(view.ends);
+	free(view.given_up);
 	if (error == ZKQ_ENOENT)
 		return call_fail(call, error, "%.100s: " NO_JOB_MESSAGE, get_string(request, "id"));
 	return error;

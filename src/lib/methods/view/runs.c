@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "codec/json_given_up.h"
 #include "codec/json_numbers.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
@@ -31,26 +32,34 @@ find_counts(json_t *stages, const char *name)
 	return ensure_object(add_value(stages, json_pack("{ss}", "name", name)), "counts");
 }
 
-/* rows are the digests of the lineage. The job is either live, or has the lists of members from its result. */
+/* The job is either live, or has the lists of members from its result. Given-up members get a count of their own. */
 static void
-count_states(json_t *stages, const json_t *rows, const struct job *live, const json_t *lists)
+count_states(struct arena *arena, json_t *stages, const json_t *entry, const struct job *live, const json_t *lists)
 {
 	uint8_t *ends = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *ends);
+	bool *given_up = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *given_up);
 	uint64_t total = 0;
 
+	EACH_NUMBER (number, given_up_list_numbers(arena, entry))
+		given_up[number] = true;
 	for (unsigned state = STATE_DONE; state < STATES; state++)
 		EACH_NUMBER (number, get_string(lists, task_state_word(state)))
 			ends[number] = (uint8_t)state;
-	EACH_ITEM (row, rows) {
+	EACH_ITEM (row, member_table_of(entry)) {
 		const char *numbers = get_string_or(row, "numbers", "");
 
 		total += numbers_count(numbers);
 		if (total > NUMBERS_MAX)
 			break;
 		json_t *counts = find_counts(stages, get_string_or(row, "stage", numbers));
-		EACH_NUMBER (number, numbers)
-			add_int(counts, task_state_word(job_member_state(live, ends, number)), 1);
+		EACH_NUMBER (number, numbers) {
+			const enum task_state state = job_member_state(live, ends, number);
+
+			add_int(counts, state == STATE_DONE && given_up[number] ? "given_up" : task_state_word(state),
+			    1);
+		}
 	}
+	free(given_up);
 	free(ends);
 }
 
@@ -79,7 +88,7 @@ inspect_run(struct zkq_call *call, const struct found_task *found, void *context
 		return;
 	json_t *stages = put_value(found->object, "stages", json_array());
 
-	count_states(stages, member_table_of(entry), live, lists);
+	count_states(&call->arena, stages, entry, live, lists);
 	mark_selectable(stages, entry);
 }
 
@@ -92,7 +101,7 @@ take_run(void *context, int index, json_t *task)
 		return;
 	job_add_error(call, task);
 	put_value(json_object_get(call->reply, "runs"), get_string(task, "id"),
-	    copy_members(json_object(), task, "stages error_line"));
+	    copy_members(json_object(), task, "stages error_line given_up"));
 }
 
 static int
