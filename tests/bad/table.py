@@ -532,7 +532,7 @@ Command(
     ["$ZKQ", "results", "--no-header", 'a,b"c'],
     1,
     "no such task",
-    out=r'^"a,b""c",,unknown,,,,\n$',
+    out=r'^"a,b""c",,unknown,,,,,\n$',
     tasks=TASKS,
 )
 Command("show: a name of the inbox that is not there", ["$ZKQ", "show", "x" * 128], 1, "no such task", tasks=TASKS)

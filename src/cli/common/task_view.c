@@ -112,6 +112,8 @@ task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 	if (counts)
 		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", get_count(counts, "done") + kept,
 		    get_count(job, "size") + kept);
+	if (counts && get_count(job, "given_up"))
+		append_format(buffer, TASK_TEXT_SIZE, " ", "(%lld given up)", get_count(job, "given_up"));
 
 	json_object_foreach (counts, state, count) {
 		snprintf(prefix, sizeof prefix, "%lld ", (long long)json_integer_value(count));
@@ -165,6 +167,22 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 	return buffer;
 }
 
+void
+task_warn_of_given_up(const json_t *task)
+{
+	const char *names = get_string(json_object_get(task, "job"), "given_up_members");
+
+	if (!get_bool(task, "given_up"))
+		return;
+	if (names)
+		cli_message(
+		    "warning: %s has no output or files from the members that were given up, and has not replaced "
+		    "older local files of theirs: %s",
+		    TASK_ID(task), names);
+	else
+		cli_message("warning: %s was given up, so it has no output or files", TASK_ID(task));
+}
+
 bool
 task_was_not_executed(const json_t *task)
 {
@@ -199,7 +217,7 @@ int
 task_color(const json_t *task)
 {
 	if (is_in_state(task, "done"))
-		return SGR_GREEN;
+		return get_bool(task, "given_up") ? SGR_YELLOW : SGR_GREEN;
 	if (is_in_state(task, "running stopping"))
 		return SGR_CYAN;
 	return task_has_ended(task) ? SGR_RED : SGR_NONE;
@@ -368,7 +386,7 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 	if (is_in_state(task, "done") && worker && get_bool(task, "orphans_killed"))
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
-		return xstrdup(worker ? worker : outcome);
+		return xstrdup(worker && !get_bool(task, "given_up") ? worker : outcome);
 
 	/*
 	 * Prefer the task's error line to its last line of output. If there was no output, the error line would only

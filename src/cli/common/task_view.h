@@ -46,6 +46,8 @@ const char *task_state_title(const json_t *task, char buffer[32]);
 int task_color(const json_t *task);
 /* Returns the last line of the output, escaped for a terminal, or "". The caller frees it. */
 char *task_last_line(const json_t *task);
+/* Prints a warning, even with --quiet, if the task is a member that was given up, or a job that has such members. */
+void task_warn_of_given_up(const json_t *task);
 /* Prints a summary on one line of standard output. */
 void task_print_line(const json_t *task);
 /* Returns the time from the submission to the start of the first attempt, or -1 if either is unknown. */

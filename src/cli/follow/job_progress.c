@@ -205,6 +205,9 @@ print_counts(const json_t *job, const struct totals *totals)
 	if (get_count(json_object_get(job, "job"), "kept"))
 		append_format(text, sizeof text, ", ", "%s kept",
 		    number_grouped(get_count(json_object_get(job, "job"), "kept"), number));
+	if (get_count(json_object_get(job, "job"), "given_up"))
+		append_format(text, sizeof text, " ", "(%s given up)",
+		    number_grouped(get_count(json_object_get(job, "job"), "given_up"), number));
 	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name, task_state_title(job, title), text,
 	    totals->started_ms ? " in " : "",
 	    totals->started_ms ? duration_age(get_time(job, "ended") - totals->started_ms, time) : "",
@@ -365,6 +368,7 @@ job_report_end(const json_t *job, bool print)
 		causes_print(&failures, id);
 	}
 
+	task_warn_of_given_up(job);
 	if (print && !done) {
 		print_drained(id);
 		/* There is nothing to continue with if all other members are done. */

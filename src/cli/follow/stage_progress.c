@@ -37,6 +37,7 @@ enum phase {
 	FAILED,
 	CANCELLED,
 	SKIPPED,
+	GIVEN_UP,
 	DONE,
 	KEPT,
 	PHASES
@@ -52,6 +53,7 @@ static const struct {
 	[FAILED] = { "failed", 31, 0 },
 	[CANCELLED] = { "cancelled", 31, 2 },
 	[SKIPPED] = { "skipped", 2, 2 },
+	[GIVEN_UP] = { "given up", 33, 2 },
 	[DONE] = { "done", 32, 2 },
 	[KEPT] = { "kept", 32, 3 },
 };
@@ -111,7 +113,7 @@ move_members(struct stage *stage, enum phase from, enum phase to, long long coun
 static const char *
 format_counts(const struct stage *stage, char text[TEXT_SIZE])
 {
-	static const enum phase shown[] = { FAILED, RUNNING, CANCELLED, SKIPPED, KEPT };
+	static const enum phase shown[] = { FAILED, RUNNING, CANCELLED, SKIPPED, GIVEN_UP, KEPT };
 
 	*text = '\0';
 	if (stage->size <= 1)
@@ -248,7 +250,7 @@ stage_progress_note_start(const json_t *member)
 {
 	struct stage *stage = find_stage(get_count(member, "member"));
 
-	if (stage && get_time(member, "started"))
+	if (stage && get_time(member, "started") && !get_bool(member, "given_up"))
 		report_start(stage);
 }
 
@@ -263,11 +265,13 @@ stage_progress_add_result(const json_t *member)
 		return;
 	while (phase > FAILED && !has_string(member, "state", phases[phase].word))
 		phase--;
+	if (phase == DONE && get_bool(member, "given_up"))
+		phase = GIVEN_UP;
 	stage_progress_note_start(member);
 
 	/* In a busy array, another member takes the place of this one. */
 	move_members(stage, stage->counts[WAITING] ? WAITING : RUNNING, phase, 1);
-	if (started_ms) {
+	if (started_ms && phase != GIVEN_UP) {
 		stage->started_ms = stage->started_ms ? MIN(stage->started_ms, started_ms) : started_ms;
 		stage->ended_ms = MAX(stage->ended_ms, get_time(member, "ended"));
 	}

@@ -120,6 +120,8 @@ format_title(const json_t *event)
 	print_format(out, "%s %s", name_of(event), what);
 	if (stage)
 		print_format(out, "; stage %s", stage);
+	if (get_string(event, "given_up_members"))
+		print_format(out, "; given up: %s", get_string(event, "given_up_members"));
 	if (time)
 		print_format(out, "; scheduled for %s", time);
 	fclose(out);
@@ -221,6 +223,8 @@ print_summary(FILE *out, const json_t *event)
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		if (get_string(cause, parts[i].key))
 			print_format(line, "  %s%s", parts[i].label, get_string(cause, parts[i].key));
+	if (get_string(event, "given_up_members"))
+		print_format(line, "  given up: %s", get_string(event, "given_up_members"));
 	if (!get_string(cause, "stderr_file") && get_string(cause, "stdout_file"))
 		print_format(line, "  %s", get_string(cause, "stdout_file"));
 	if (get_count(cause, "exit"))

@@ -212,6 +212,11 @@ show_selected(const json_t *task)
 
 	if (error && !may_have_output(task))
 		return selector_report_item(task);
+	if (get_bool(task, "given_up")) {
+		task_warn_of_given_up(task);
+		state.shown++;
+		return EXIT_OK;
+	}
 	/* Most members of a large job may never have started, and a message for each would hide the output. */
 	if (is_one_of_members && get_string(task, "state") && !get_int(task, "attempt", 0) &&
 	    (task_has_ended(task) || !follow)) {

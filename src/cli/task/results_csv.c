@@ -16,7 +16,7 @@
 #include "base/words.h"
 #include "core/util/alloc.h"
 
-#define DEFAULT_FIELDS "id,name,state,exit,seconds,tail,orphans_killed"
+#define DEFAULT_FIELDS "id,name,state,exit,seconds,tail,orphans_killed,given_up"
 
 enum format {
 	FORMAT_CELL, /* as in a table */
@@ -30,13 +30,13 @@ enum format {
 	FORMAT_WAIT,
 	FORMAT_AGE,
 	FORMAT_TAIL,
-	FORMAT_ORPHANS,
+	FORMAT_FLAG, /* "true", or empty */
 };
 
 struct column {
 	const char *field;
 	enum format format;
-	const char *member; /* for FORMAT_TEXT */
+	const char *member; /* for FORMAT_TEXT and FORMAT_FLAG */
 	int cell;           /* for FORMAT_CELL: the index in task_columns */
 };
 
@@ -66,7 +66,8 @@ static const struct column own_columns[] = {
 	{ "wait", .format = FORMAT_WAIT },
 	{ "age", .format = FORMAT_AGE },
 	{ "tail", .format = FORMAT_TAIL },
-	{ "orphans_killed", .format = FORMAT_ORPHANS },
+	{ "orphans_killed", FORMAT_FLAG, .member = "orphans_killed" },
+	{ "given_up", FORMAT_FLAG, .member = "given_up" },
 	{ 0 },
 };
 
@@ -246,8 +247,8 @@ write_value(FILE *out, const struct column *column, const json_t *task, const ch
 		if (!get_bool(task, "tail_masked"))
 			write_member(out, task, "tail");
 		break;
-	case FORMAT_ORPHANS:
-		if (get_bool(task, "orphans_killed"))
+	case FORMAT_FLAG:
+		if (get_bool(task, column->member))
 			print_format(out, "true");
 		break;
 	}

@@ -264,6 +264,8 @@ print_stage(const char *label, const json_t *job, const json_t *stage)
 
 	print_labelled(label, "%s: %lld of %lld done", get_string_or(stage, "name", "-"), get_count(stage, "done"),
 	    get_count(stage, "size"));
+	if (get_count(stage, "given_up"))
+		print_out(" (%lld given up)", get_count(stage, "given_up"));
 	for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
 		const long long count = get_count(stage, states[i]);
 
@@ -288,6 +290,7 @@ print_try(const char *label, const json_t *job)
 
 	print_labelled(label, "%lld  %s  %s", (long long)get_int(json_object_get(job, "job"), "try", 1),
 	    get_string(job, "id"), task_state_title(job, state));
+	print_optional("  given up: ", get_string(json_object_get(job, "job"), "given_up_members"));
 	if (get_time(job, "ended"))
 		print_out("  ended %s", cli_format_time(get_time(job, "ended"), time));
 	putchar('\n');

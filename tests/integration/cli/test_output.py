@@ -1266,13 +1266,13 @@ def listing():
         ),
         0,
         err="",
-        out="id,name,state,exit,seconds,tail,orphans_killed\n"
-        "default.1.bbbbbbbbbbbb,frame.sh,failed,2,1.500,no such table: users,\n"
-        "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n"
-        "default.1.cccccccccccc,sleep,failed,137,1.500,,\n"
-        'default.1.kkkkkkkkkkkk,e\x1b[2Jvil\u202e,done,0,1.500,"a ""q"", b\x1b]0;x\x07",\n',
+        out="id,name,state,exit,seconds,tail,orphans_killed,given_up\n"
+        "default.1.bbbbbbbbbbbb,frame.sh,failed,2,1.500,no such table: users,,\n"
+        "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,,\n"
+        "default.1.cccccccccccc,sleep,failed,137,1.500,,,\n"
+        'default.1.kkkkkkkkkkkk,e\x1b[2Jvil\u202e,done,0,1.500,"a ""q"", b\x1b]0;x\x07",,\n',
     )
-    for command, text in (("results", "all is well,true\n"), ("status", "(exit 0, orphaned processes killed)")):
+    for command, text in (("results", "all is well,true,\n"), ("status", "(exit 0, orphaned processes killed)")):
         expect(
             command + ": orphans",
             run([command, "default.1.aaaaaaaaaaaa"], result={"orphans_killed": True}),
@@ -1283,13 +1283,13 @@ def listing():
         "results: not ended",
         run(["results", "--no-header", "default.1.hhhhhhhhhhhh"]),
         1,
-        out="default.1.hhhhhhhhhhhh,run,running,,,,\n",
+        out="default.1.hhhhhhhhhhhh,run,running,,,,,\n",
     )
     expect(
         "results: unknown",
         run(["results", "--no-header", "default.1.zzzzzzzzzzzz", "default.1.aaaaaaaaaaaa"]),
         1,
-        out="default.1.zzzzzzzzzzzz,,unknown,,,,\ndefault.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n",
+        out="default.1.zzzzzzzzzzzz,,unknown,,,,,\ndefault.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,,\n",
         err_has="no such task",
     )
     lines = [
@@ -3450,7 +3450,7 @@ def broken_output():
     script = '{ "$0" results --no-header - ; echo code $? >&2; } | head -1'
     for missing, first, code in (
         (5, "default.1.zzzzzzzzzzzz,,unknown,,,,\n", 1),
-        (0, "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n", 0),
+        (0, "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,,\n", 0),
     ):
         done = subprocess.run(
             ["sh", "-c", script, cases.program(stories.OPTIONS.build, "zkq")],

@@ -77,7 +77,7 @@ class Orphans(unittest.TestCase):
             self.assertIn("\nOrphans ", cluster.zkq("show", job).stdout)
             self.assertIn("3 of 3 done, orphaned processes killed", cluster.zkq("status", "-a", job).stdout)
             rows = cluster.zkq("results", "--no-header", job).stdout.splitlines()
-            self.assertEqual([row.endswith(",true") for row in rows], [False, True, False])
+            self.assertEqual([row.endswith(",true,") for row in rows], [False, True, False])
             self.assertNotIn("killed", cluster.zkq("submit", "--wait", "--array=1-3", "true").stderr)
             cluster.judge()
 
