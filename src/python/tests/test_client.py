@@ -466,6 +466,17 @@ def test_times_need_their_zone(client, name, monkeypatch, tmp_path, request):
     utc.remove()
 
 
+def test_giving_up_members(client, caplog):
+    job = client.array("echo {} >{}.txt; [ {} != 2 ]", indexes=[1, 2, 3], shell=True, returns="{}.txt").wait()
+    with pytest.raises(zkq.Invalid, match="have succeeded"):
+        job.retry(skip=1)
+    retry = job.retry(skip=2).wait(check=True)
+    assert retry.given_up and not job.given_up and "given up" in repr(retry)
+    assert [(member.given_up, member.exit_code) for member in retry.members()] == [(False, 0), (True, None), (False, 0)]
+    assert sorted(retry.files()) == ["1.txt", "3.txt"]
+    assert "were given up, and have returned no files: [2]" in caplog.text
+
+
 def test_members_of_retry(client):
     job = client.array("echo {}$A; [ {}$A != 2 ]", indexes=[1, 2, 3], shell=True).wait()
     retry = job.retry(env={"A": "a"}, keep_results=True).wait(check=True)
