@@ -30,6 +30,11 @@ function isAllowed({ method, request }) {
 	return queues.every(queue => mayCall(method, queue));
 }
 
+function verbOf({ method, request }) {
+	if (request.skip) return S.giveUp;
+	return request.scheduled_time ? S.runTime : S.verbs[method];
+}
+
 /** A double click counts as one. line is the equivalent command. */
 const verbButton = (action, subject, line) =>
 	h(
@@ -39,7 +44,7 @@ const verbButton = (action, subject, line) =>
 			'data-command': line,
 			onclick: event => event.detail < 2 && beginAction(action, subject),
 		},
-		action.request.scheduled_time ? S.runTime : S.verbs[action.method],
+		verbOf(action),
 	);
 
 /** The button of a step. A user who may not act gets only the command. */
@@ -125,6 +130,16 @@ export const taskSteps = tasks =>
 			}
 		);
 	});
+
+/**
+ * The step that gives up the unsuccessful members with a name, such as "load" or "[17]". It is offered only in the
+ * latest try of a job that has ended, and only to a user who may act. job is the task object of the job, or absent.
+ */
+export function giveUpStep(job, name) {
+	if (!job?.job || !name || !TASK_VERBS.retry(job)) return false;
+	const action = { method: 'task.retry', request: { ids: [job.id], skip: [name] } };
+	return isAllowed(action) && { command: ['zkq', 'retry', '--skip=' + name, job.id], action, canDismiss: false };
+}
 
 let selected = { address: null, keys: new Set() };
 

@@ -17,6 +17,7 @@ const SHAPES = {
 	draining: outline,
 	retried: (x, y, size) => outline(x - 2, y - 2, size + 4),
 	cancelled: (x, y, size) => `${outline(x, y, size)}M${x} ${y + size}l${size} ${-size}`,
+	abandoned: (x, y, size) => outline(x, y, size) + horizontal(x + size / 4, x + (3 * size) / 4, y + size / 2),
 	failed: (x, y, size) => `M${x + 1} ${y + 1}l${size - 2} ${size - 2}m0 ${2 - size}l${2 - size} ${size - 2}`,
 	warning: (x, y, size) => `M${x} ${y + size - 1}h${size}l${-size / 2} ${1 - size}z`,
 	missed: (x, y, size, r = size / 2) => `M${x + r} ${y}l${r} ${r}l${-r} ${r}l${-r} ${-r}z`,

@@ -13,7 +13,7 @@ const TIMES_SHOWN = 31;
 const MAX_STAGES = 60; // further stages are shown only if they have failed
 const GROUP_LABEL_WIDTH = 60; // pixels
 const CELLS_SHARE = 0.64; // of the width of a wide page, at least
-const MARKS_BY_URGENCY = ['failed', 'running', 'waiting', 'cancelled', 'done'];
+const MARKS_BY_URGENCY = ['failed', 'running', 'waiting', 'cancelled', 'abandoned', 'done'];
 const S = T.grid;
 
 let results = {}; // the last reply of run.get, which stays while the next one is on its way
@@ -23,7 +23,8 @@ const wallClock = run => new Date(run.at.slice(0, 19) + 'Z').toUTCString().split
 const clockOf = run => run.at.slice(11, 19).replace(/:00$/, '');
 const timeOf = run => `${wallClock(run)[0]} ${run.at.slice(0, 10)} ${clockOf(run)}`;
 
-function runMark({ state, reason_code }) {
+function runMark({ id, state, reason_code }) {
+	if (state === 'done' && results[id]?.given_up) return 'abandoned';
 	if (state === 'unknown') return 'draining';
 	return state === 'expired' || (reason_code && state !== 'blocked') ? 'missed' : markOf(state);
 }
@@ -31,9 +32,9 @@ function runMark({ state, reason_code }) {
 const needsRun = run => !isManual(run) && ['missed', 'failed', 'cancelled'].includes(runMark(run));
 
 function describeRun(run) {
-	const { stages = [], error_line } = results[run.id] ?? {};
+	const { stages = [], error_line, given_up } = results[run.id] ?? {};
 	const failed = stages.filter(stage => stageMark(stage) === 'failed').map(stage => stage.name);
-	return S.run(run, stages.length > 1 ? failed : [], error_line);
+	return S.run(run, stages.length > 1 ? failed : [], error_line ?? (given_up && S.givenUp));
 }
 
 /** Splits the runs, which are newest first, at the parameter "until". */
@@ -49,7 +50,8 @@ export function gridWatch(schedule) {
 	return ids.length > 0 && ['run.get', { ids }];
 }
 
-const stageMark = ({ counts }) => MARKS_BY_URGENCY.find(kind => Object.keys(counts).map(markOf).includes(kind));
+const countMark = key => (key === 'given_up' ? 'abandoned' : markOf(key));
+const stageMark = ({ counts }) => MARKS_BY_URGENCY.find(kind => Object.keys(counts).map(countMark).includes(kind));
 
 /** The stages of all runs in the order of the newest. One that was removed follows the stage that it came after. */
 function stageNames(runs) {
@@ -165,12 +167,7 @@ const openTable = (schedule, runs) =>
 		[
 			[S.open, 220, '', run => [mark(runMark(run)), runLink(run)]],
 			[null, 0, 'second below', run => [describeRun(run), run.waits_for_followed && S.ignoreFollows]],
-			[
-				null,
-				page.status.allow_actions ? '10%' : '40%',
-				'right',
-				run => repeatControl(schedule, run),
-			],
+			[null, page.status.allow_actions ? '10%' : '40%', 'right', run => repeatControl(schedule, run)],
 		],
 		runs,
 		run => run.at,
@@ -204,7 +201,10 @@ export function scheduleGrid(schedule, reply) {
 			),
 			gridTable(schedule, shown),
 			legend(
-				S.legend,
+				{
+					...S.legend,
+					abandoned: shown.some(run => results[run.id]?.given_up) && S.legend.abandoned,
+				},
 				shown.some(isManual) && second(S.manualSign, ' ', S.manual),
 				reply && shown.some(run => !run.reason_code && !results[run.id]) && second(S.removed),
 			),

@@ -25,6 +25,7 @@ import {
 	runTime,
 	scheduleAddress,
 	table,
+	taskMark,
 	taskName,
 } from './widgets.js';
 
@@ -88,7 +89,7 @@ const tryTable = job =>
 				110,
 				'',
 				task => [
-					mark(markOf(task.state)),
+					mark(taskMark(task)),
 					task.id === job.id
 						? h('b', S.try(tryNumber(task)))
 						: link(
@@ -100,7 +101,12 @@ const tryTable = job =>
 				],
 			],
 			[C.state, 90, '', task => task.state],
-			[null, 0, 'second below', task => joined([task.job.failed_stage, task.error_line], ': ')],
+			[
+				null,
+				0,
+				'second below',
+				task => joined([task.job.failed_stage, task.error_line ?? T.givenUp(task)], ': '),
+			],
 			[C.by, '16%', 'second wide', task => task.submitter],
 			[C.started, 120, 'right second', task => when(task.started)],
 			[C.time, 90, 'right second wide', task => duration(runTime(task))],
@@ -183,6 +189,7 @@ function stageSection(job) {
 			{
 				...S.legend,
 				retried: has(/[RW]/) && S.legend.retried,
+				abandoned: has(/g/) && S.legend.abandoned,
 				failed: has(/f/) && S.legend.failed,
 				cancelled: has(/c/) && S.legend.cancelled,
 			},

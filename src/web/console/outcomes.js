@@ -66,6 +66,7 @@ async function awaitCreated(outcome) {
 		for (const task of items.filter(item => !item.error && !isLive(item))) {
 			pending.delete(task.id);
 			if (task.state !== 'done') failures++;
+			outcome.hasGivenUp ||= task.given_up;
 		}
 	}
 	outcome.failures = failures;
@@ -98,9 +99,9 @@ const firstFew = (items, describe) =>
 	]);
 
 function outcomeRow(outcome) {
-	const { title, state, errors, created, time, failures } = outcome;
+	const { title, state, errors, created, time, failures, hasGivenUp } = outcome;
 	const hasEnded = failures != null;
-	const endMark = failures ? 'failed' : 'done';
+	const endMark = (failures && 'failed') || (hasGivenUp ? 'abandoned' : 'done');
 	return h(
 		'div',
 		{ key: time },
@@ -108,7 +109,7 @@ function outcomeRow(outcome) {
 		h(
 			'p',
 			h('b', `${title}: ${S.states[state]} `),
-			hasEnded && S.ended(failures),
+			hasEnded && S.ended(failures, hasGivenUp),
 			created.length > 0 && [S.created, firstFew(created, id => link(taskAddress(id), id)), ' '],
 			firstFew(errors, S.error),
 		),

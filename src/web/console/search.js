@@ -9,7 +9,7 @@ import { address, go, page, param, queueAddress, setQuery, taskAddress, workerAd
 import { problemAddress, problemMark } from './problems.js';
 import { resolveTime } from './range.js';
 import { T } from './strings.js';
-import { WORKER_MARKS, copy, mark, markOf, scheduleAddress, second, taskName } from './widgets.js';
+import { WORKER_MARKS, copy, mark, scheduleAddress, second, taskMark, taskName } from './widgets.js';
 
 const PER_SECTION = 5;
 const MAX_SCHEDULES = 100; // the most that schedule.list returns at once
@@ -139,7 +139,7 @@ function results(overview, text, filters) {
 		),
 		tasks: [
 			...found.map(task => [
-				markOf(task.state),
+				taskMark(task),
 				taskName(task),
 				S.task(task, task.ended && when(task.ended)),
 				itemAddress(task),

@@ -9,12 +9,13 @@ const MAX_MACHINES = 240; // each is an element
 
 /** The mark for a character of stage.states. */
 export const squareMark = state =>
-	({ d: 'done', f: 'failed', c: 'cancelled', r: 'running', R: 'running' })[state] ?? 'waiting';
+	({ d: 'done', g: 'abandoned', f: 'failed', c: 'cancelled', r: 'running', R: 'running' })[state] ?? 'waiting';
 
-export function stageMark({ size, done, failed, skipped, running }) {
+export function stageMark({ size, done, failed, skipped, running, given_up }) {
 	if (running || failed) return running ? 'running' : 'failed';
 	if (done + skipped < size) return 'waiting';
-	return skipped ? 'cancelled' : 'done';
+	if (skipped) return 'cancelled';
+	return given_up ? 'abandoned' : 'done';
 }
 
 export const scheduleWatch = task =>
@@ -59,7 +60,7 @@ export const machines = (job, stage) =>
 				'a.cut',
 				{
 					class: state,
-					title: `${name}: ${state}`,
+					title: `${name}: ${T.job.legend[state]}`,
 					href: memberAddress(job, stage, memberAt(stage.numbers, i)),
 				},
 				name,

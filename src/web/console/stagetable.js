@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of a job's stages: their states, a square for each member, when they ran, and their errors.
 
+import { controls, giveUpStep } from './actions.js';
 import { drawing, pointable } from './charts.js';
 import { h } from './dom.js';
 import { duration, ms, now, sum, when } from './format.js';
@@ -99,6 +100,12 @@ function errorLines(job, stage) {
 	];
 }
 
+/** The suffix of a stage is "/NAME", or empty if the job is a plain array. */
+function giveUpControl(job, { failed, suffix }) {
+	const step = failed > 0 && suffix != null && giveUpStep(job.task, suffix.slice(1) || '[*]');
+	return step && controls([step], job.task.name);
+}
+
 function nameCell(job, stage) {
 	const after = predecessors(stage).map(i => job.stages[i].name);
 	const target = stageAddress(job, stage);
@@ -147,6 +154,7 @@ export function stageTable(job, width) {
 				stage => [
 					stage.description && h('p.second', stage.description),
 					errorLines(job, stage),
+					giveUpControl(job, stage),
 					stage.workers
 						? machines(job, stage)
 						: isLarge(stage) && squares(job, stage, width - INDENT),

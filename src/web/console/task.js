@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One task: its state and the reason for it, its attempts and its definition, beside its output.
 
-import { controls, priorityButton, taskSteps } from './actions.js';
+import { controls, giveUpStep, priorityButton, taskSteps } from './actions.js';
 import { call } from './api.js';
 import { box, drawing, vertical } from './charts.js';
 import { alerts, inputRows, resultRows } from './definition.js';
@@ -66,6 +66,8 @@ function reasonsOf(task) {
 }
 
 function stateLine(task) {
+	if (task.given_up && task.state === 'done')
+		return h('p', h('b.amber', S.givenUp), ': ', second(S.givenUpBy(task.submitter)));
 	const color = { running: 'blue', failed: 'red' }[markOf(task.state)];
 	const why = reasonsOf(task).filter(phrase => phrase && phrase !== task.state);
 	return h(
@@ -212,7 +214,7 @@ export function render({ explanation, job, schedule, output, errors }) {
 	const stage = job?.stages.find(({ first, last }) => first <= task.member && task.member <= last);
 	const usual = (stage ? stage.median_seconds : schedule?.items[0]?.usual_seconds) * SECOND;
 	const limit = (task.time_limit_seconds ?? task.task?.time_limit ?? NaN) * SECOND;
-	const attempts = attemptsOf(task);
+	const attempts = task.given_up ? [] : attemptsOf(task);
 	const isRefused = task.workers && markOf(task.state) === 'waiting';
 	// An ended member can be retried only after its job has ended, and only in the latest try.
 	const canChange = task.member == null || isLive(task) || (job && !isLive(job.task) && !job.task.retried_as);
@@ -239,14 +241,23 @@ export function render({ explanation, job, schedule, output, errors }) {
 			),
 			h('h1', taskName(task)),
 			stateLine(task),
-			canChange && controls(taskSteps([task]), taskName(task), priorityButton(task, taskName(task))),
+			canChange &&
+				controls(
+					[
+						...taskSteps([task]),
+						markOf(task.state) === 'failed' &&
+							giveUpStep(job?.task, task.member_name),
+					],
+					taskName(task),
+					priorityButton(task, taskName(task)),
+				),
 			markOf(task.state) === 'running' &&
 				(usual > 0 || limit > 0) &&
 				timeBar(runTime(task), usual, limit),
 			attempts.length > 0 && [h('h2', h('b', S.attempts)), attemptRows(attempts)],
 		),
-		isRefused && attempts.length === 0
-			? h('div.explanation', workerRefusals(task))
+		(isRefused && attempts.length === 0) || task.given_up
+			? h('div.explanation', isRefused ? workerRefusals(task) : h('p.second', S.noOutput))
 			: outputPane(
 					task,
 					shownAttempt(task),

@@ -49,6 +49,8 @@ const MARKS = {
 	cancelled: 'cancelled skipped returned',
 };
 export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
+/** A member that was given up, or a job with such members, is done, but must not look like a success. */
+export const taskMark = task => (task.given_up && task.state === 'done' ? 'abandoned' : markOf(task.state));
 export const WORKER_MARKS = {
 	lost: 'failed',
 	unhealthy: 'warning',

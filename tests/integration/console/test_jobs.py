@@ -8,7 +8,7 @@ from console.pages import open_console
 from console.test_actions import act, choose, confirm, press, start, submit_and_wait, take_outcome
 from harness import stories
 from harness.browser import Keys
-from harness.democlusters import zkq
+from harness.democlusters import start_web, zkq
 
 # Loading fails until the file $FIXED exists. $PACE is the unit of time in seconds.
 WAREHOUSE = """
@@ -74,6 +74,27 @@ CHECK_GRAPHS = """return Promise.all(['graph.js', 'dom.js', 'page.js'].map(impor
 })"""
 
 
+# The second part always fails.
+PARTS = """
+stages:
+  part: {array: 1-3, shell: 'test {} != 2; echo {} >{}.a', return: '{}.a'}
+  convert: {array: 1-3, receive-each: part, shell: 'cp {}.a {}.b', return: '{}.b'}
+  merge: {receive: convert, shell: 'cat *.b'}
+"""
+
+
+def fail_a_part(cluster):
+    """Starts the cluster, and returns the id of a failed run of the schedule "parts", which "mart" follows."""
+    start(cluster)
+    path = pathlib.Path(cluster.folder, "parts.yaml")
+    path.write_text(PARTS, encoding="ascii")
+    zkq(cluster, "cron", "set", "parts", "--at=0 3 1 1 *", "--tz=UTC", "--file=%s" % path)
+    zkq(cluster, "cron", "set", "mart", "--at=0 3 1 1 *", "--tz=UTC", "--follows=parts", "true")
+    run = zkq(cluster, "cron", "run", "parts", "--date=2025-01-01").strip()
+    cluster.result(run, 120)
+    return run
+
+
 def fail_last_night(cluster, pace=0):
     """Starts the cluster, and returns the id of a failed run of the schedule "warehouse"."""
     start(cluster)
@@ -111,6 +132,33 @@ class Jobs(unittest.TestCase):
             self.check_resume(cluster, page)
             self.check_tries(cluster, run, page)
             self.assertEqual(page.run(CHECK_GRAPHS), [])
+
+    def test_give_up(self):
+        with open_console(fail_a_part, "--allow-actions") as (cluster, run, page):
+            page.sign_in(start_web(cluster, name="read-only").link)
+            for path in "/job/" + run, "/task/%s_2" % run:
+                page.visit(path, "zkq retry")
+                self.assertEqual((page.texts("main .verb"), "--skip" in page.text("main")), ([], False))
+
+            page.sign_in(cluster.web.link)
+            page.visit("/task/%s_2" % run, "parts/part[2]")
+            press(page, "Give up", "gives up part[2], convert[2]")
+            page.click(".confirm button.link")
+            page.visit("/job/" + run, "2 of 3 done, 1 failed")
+            self.assertEqual(page.texts(".stages .verb"), ["Give up"])
+            press(page, "Give up", "gives up part[2], convert[2]", "This includes convert[2]", ": mart.")
+            confirm(page)
+            page.wait_for_text("Done, with members given up", selector=".outcomes")
+            (retry,) = take_outcome(page)
+
+            page.wait_for_text("7 of 7 members done (2 given up)", "3 of 3 done (1 given up)", selector="main")
+            self.assertEqual((len(page.texts(".graph .abandoned")), page.texts(".stages .verb")), (2, []))
+            self.assertEqual(page.layout_problems((320, 1440)), [])
+            page.visit("/task/%s_2" % retry, "Given up: a retry by", "no output or files")
+            page.visit("/jobs", "done, 2 given up")
+            page.visit("/jobs?job=" + retry, "done, given up")
+            page.visit("/schedules?name=parts&queue=default", "given up")
+            self.assertEqual(len(page.texts(".grid path.abandoned")), 3)
 
     def check_resume(self, cluster, page):
         """From the overview, an operator finds the cause and resumes the run, without a terminal."""
