@@ -133,6 +133,7 @@ EXTRA_DIST += \
 	%D%/install/test_units.py \
 	%D%/jobs/__init__.py \
 	%D%/jobs/test_arrays.py \
+	%D%/jobs/test_give_up.py \
 	%D%/jobs/test_ids.py \
 	%D%/jobs/test_rolling.py \
 	%D%/jobs/test_skip_on.py \
@@ -209,6 +210,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_features.py \
+	%D%/versions/test_give_up.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_skip_on.py \
 	%D%/versions/test_tokens.py \

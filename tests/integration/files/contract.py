@@ -124,6 +124,11 @@ class Run:
     def is_changed(self, name):
         return name in self.done and self.done[name].sent != self.sent[name]
 
+    def give_up(self, names):
+        """These tasks count as done, without a result."""
+        self.tasks = [task for task in self.tasks if task.name not in names]
+        self.sent = {task.name: self.sent[task.name] for task in self.tasks}
+
     def choose_kept(self):  # 7
         for task in self.tasks:
             if self.is_changed(task.name) and not self.keeps or not self.done.keys() >= set(task.receive):

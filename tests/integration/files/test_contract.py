@@ -66,7 +66,7 @@ def cases():
             "missing": st.sets(st.sampled_from(OUTPUTS + INPUTS[:1])).map(sorted),
             "shape": st.sampled_from(list(SHAPES)),
             "tasks": st.lists(task, min_size=3, max_size=3),
-            "mode": st.sampled_from(["run", *RETRIES, "receive", "get"]),
+            "mode": st.sampled_from(["run", *RETRIES, "skip", "receive", "get"]),
             "yesterday": st.booleans(),
             "broken": st.integers(0, 2),
             "empty": st.sampled_from([None, None, None, "s0", "s1", "s2"]),  # the stage that has nothing to do today
@@ -191,9 +191,10 @@ class Story:
             if text and files.get(path) != text and not is_returned and (path, text) not in trash:
                 raise Wrong("write-back has destroyed contents that scp would have left", path)
 
-    def follow(self, arguments, tasks, edits=(), **options):
+    def follow(self, arguments, tasks, edits=(), given_up=(), **options):
         """Runs a command that writes back, and returns its Outcome."""
         run = contract.Run(self.model, tasks, self.done, **options)
+        run.give_up(given_up)
         outcomes = run.list_outcomes(perform(edits, self.model.files))
         ended = self.zkq(*arguments)
         self.check_nothing_is_destroyed(self.model.files, run.list_final())
@@ -229,11 +230,15 @@ class Story:
         """Returns whether the story can continue."""
         return not self.run(tasks).refusal if self.case["follows"] else self.submit(tasks) is not None
 
+    def start_to_fail(self):
+        """Like start(). There is nothing to retry if the broken stage is skipped because there is nothing to do."""
+        return self.start(self.tasks) and self.zkq("wait", "last").returncode != 0
+
     def play_retry(self):
         mode, first = self.case["mode"], dict(self.model.files)
         broken = self.trial.directory / self.tasks[self.case["broken"] % len(self.tasks)].name
         broken.touch()
-        if not self.start(self.tasks):
+        if not self.start_to_fail():
             return
         broken.unlink()
         self.edit()
@@ -245,6 +250,18 @@ class Story:
             stored=first if mode == "retry" else None,
             keeps=mode == "keep",
         )
+
+    def play_skip(self):
+        """Gives up the broken stage, and those that need its files."""
+        first, names = dict(self.model.files), [self.tasks[self.case["broken"] % len(self.tasks)].name]
+        (self.trial.directory / names[0]).touch()
+        if not self.start_to_fail() or len(self.tasks) == 1:
+            return
+        for task in self.tasks:
+            names += [task.name] * bool(set(task.receive) & set(names))
+        self.edit()
+        options = ["--skip=" + name for name in names]
+        self.follow(["retry", "--follow", *options, "last"], self.tasks, given_up=names, stored=first)
 
     def play_receive(self):
         if all(self.start([task]) for task in self.tasks[:-1]):
@@ -276,6 +293,8 @@ class Story:
             self.run(self.tasks, self.edits)
         elif self.case["mode"] == "receive":
             self.play_receive()
+        elif self.case["mode"] == "skip":
+            self.play_skip()
         elif self.case["mode"] == "get":
             self.play_get()
         else:

@@ -93,6 +93,7 @@ def cases():
             ),
             "first_failure": st.none() | failure,
             "repeats_by_retry": st.booleans(),
+            "gives_up": st.sampled_from([None, None, "follow", "apply"]),
         }
     )
 
@@ -282,6 +283,16 @@ class Round:
         self.has_outdated_result |= bool(self.late_edits) and (not rereads or bool(proposal) and failure["keeps"])
         return done
 
+    def give_up(self, failure):
+        """Gives up the failed member of an array. The reference is then a local run for the other items."""
+        self.trial.note("given up, with " + self.case["gives_up"])
+        del self.items[failure["item"]]
+        words = ["retry", "--skip=[%d]" % (failure["item"] + 1), "last"]
+        if self.case["gives_up"] == "follow":
+            return self.zkq(*words, "--follow")
+        self.zkq(*words, "--wait")
+        return self.zkq("get", "--apply", "last")
+
     # ---- the reference ----
 
     def run_locally(self):
@@ -422,6 +433,9 @@ class Round:
         for number, failure in enumerate(self.failures):
             self.trial.note("failure of the " + failure["cause"])
             self.check_failure(done, follows[number])
+            if self.case["gives_up"] and self.form == "array" and len(self.failures) == 1:
+                self.check_end(self.give_up(failure))
+                return False  # the next round would meet the same failure
             done = self.retry(done, failure, follows[number + 1])
         self.check_end(done)
         return done.returncode == 0

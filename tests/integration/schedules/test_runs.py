@@ -209,6 +209,46 @@ class Runs(unittest.TestCase):
             self.assertEqual(code == 0, logged.issuperset(days))
         self.assertEqual(codes, {0, 1})
 
+    def test_given_up_days_release_their_followers(self):
+        """Compares random retries of failed days with the log that the follower writes, and with the hook's events."""
+        times = "--tz=" + zone_at_noon()[0], "--at=02:00", "--chdir=" + self.client.directory
+        self.client.write(
+            "p.yaml", "stages: {check: {shell: 'test -e ok-$ZKQ_DATE'}, load: {after: check, shell: ':'}}"
+        )
+        hook = "--on-done=cat >>" + self.client.path("events")
+        self.zkq("cron", "set", "load", *times, hook, "--file=p.yaml")
+        self.zkq("cron", "set", "mart", *times, "--follows=load", "--shell", "echo $ZKQ_DATE >>log")
+        days = [days_ago(count) for count in (5, 4, 3, 2)]
+        dates = f"--date={days[0]}..{days[-1]}"
+        followers = dict(zip(days, self.zkq("cron", "run", dates, "mart").stdout.split()))
+        failed = dict(zip(days, self.zkq("cron", "run", "--wait", dates, "load", code=1).stdout.split()))
+        rng, given_up = random.Random(1), []
+        for way in rng.sample(["skip", "skip", "repair", "repeat", "repeat"], 5) + ["skip"]:
+            day = rng.choice(sorted(failed))
+            if way == "repair":
+                self.client.write("ok-" + day, "")
+            done = self.zkq("retry", "-q", "-w", *["--skip=check"] * (way == "skip"), failed.pop(day), code=None)
+            self.assertEqual("releases the follower mart" in done.stderr, way == "skip")
+            given_up += [day] * (way == "skip")
+            if way == "repeat":
+                failed[day] = done.stdout.strip()
+            else:
+                self.zkq("wait", followers[day])
+            self.assertCountEqual([line[0] for line in self.logged()], set(days) - set(failed))
+        shown = self.zkq("cron", "show", "load").stdout
+        self.assertCountEqual(re.findall(r"(\d{4}-\d\d-\d\d) .*DONE, given up: check", shown), given_up)
+
+        def read_events():
+            lines = self.client.read("events").splitlines() if os.path.exists(self.client.path("events")) else []
+            return len(lines) == len(days) and list(map(json.loads, lines))
+
+        events = self.cluster.wait(read_events, 60, "the hook has run for each day")
+        self.assertCountEqual([event["date"] for event in events if event.get("given_up")], given_up)
+
+        # No follower waits for a manual run.
+        manual = self.zkq("cron", "run", "--wait", "-e", "A=b", "load", code=1).stdout.strip()
+        self.assertNotIn("releases", self.zkq("retry", "--dry-run", "--skip=check", manual).stderr)
+
     def test_follower_needs_no_old_dates(self):
         times = "--tz=" + zone_at_noon()[0], "--at=02:00"
         self.zkq("cron", "set", "load", *times, "true")

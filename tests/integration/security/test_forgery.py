@@ -102,6 +102,14 @@ class Forgery(unittest.TestCase):
                 task_id = self.retry(task_id)
             cluster.zkq("wait", task_id)
 
+        # The no-op of a given-up member is signed too, and so is the job that lists it.
+        (job,) = cluster.submit("--array=1-2", "false")
+        for options in ["--skip=[1]"], ["--skip=[2]"]:
+            cluster.result(job)
+            job = self.retry(*options, job)
+        self.assertIn("[1-2]", cluster.zkq("wait", job).stderr)
+        self.assertEqual(cluster.result(job)["state"], "done")
+
     def test_worker_forges_hook(self):
         cluster, ledger = self.cluster, Ledger(self.cluster.folder)
         (genuine,) = cluster.submit("--on-fail=echo ran >>" + ledger.path, "false")

@@ -211,6 +211,14 @@ class Delivery(unittest.TestCase):
                 self.assertIn("HTTP status %d" % to.status, done.stderr)
             self.assertEqual(to.notify("--test", "http://127.0.0.1:1/").returncode, 75)
 
+    def test_recovery_names_given_up_members(self):
+        with Receivers() as to:
+            event = {"event": "recovered", "queue": "q", "schedule": "load", "id": "q.1.a", "state": "done"}
+            event |= {"given_up": True, "given_up_members": "check"}
+            for events in [event], [event, failure()]:
+                self.assertEqual(to.notify(to.url, events=events).returncode, 0)
+                self.assertIn("given up: check", to.posts[-1]["text"])
+
     def test_digest_of_many_events(self):
         with Receivers() as to:
             events = [failure(i, exit=2 + (i == 7), error_hash="%06x" % (i == 8)) for i in range(100)] + [
