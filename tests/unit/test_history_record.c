@@ -56,6 +56,8 @@ START_TEST(records)
 		{ "{'v':1,'id':'q.2.aaaaaaaaaaaa','state':'done'}", NULL },
 		{ HEAD "'state':'running'}", NULL },
 		{ "", NULL },
+		/* The largest double exceeds its range when it is rounded. */
+		{ HEAD "'state':'done','later':1.7976931348623157e308}", NULL },
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {

@@ -156,7 +156,8 @@ history_make_record(const struct task_id *id, const char *data, size_t len, stru
 	remove_definition(result);
 	delete_members(result, "v id result_hash");
 	write_line(line, result);
-	if (line->len <= HISTORY_LINE_MAX)
+	/* Rounding can make a number overflow, and one invalid record would make its whole file count as damaged. */
+	if (line->len <= HISTORY_LINE_MAX && find_day(id, line->text, line->len, &line->day))
 		return true;
 	free(line->text);
 	line->text = NULL;
