@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
-#include <time.h>
 
 #include "lib/api/daemon.h"
 
@@ -65,7 +64,7 @@ examine_stamp(void *context, const char *name, const struct object_info *info)
 enum backend_status
 history_expiry_plan(struct history_expiry *expiry)
 {
-	const int64_t now_s = time(NULL), keep_s = expiry->setting.ms / 1000;
+	const int64_t now_s = expiry->now_s, keep_s = expiry->setting.ms / 1000;
 	struct scan scan = { .cutoff_s = now_s - keep_s };
 
 	expiry->until_s = 0;

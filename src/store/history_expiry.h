@@ -15,6 +15,7 @@ struct history_expiry {
 	/* Set by the caller: */
 	const char *space;
 	struct keep_history setting; /* KEEP_HISTORY_NONE for a deleted queue */
+	int64_t now_s;               /* the current time, in seconds since 1970 */
 
 	/* From history_expiry_plan(): the modification time of the newest file that has expired; 0 = there is none. */
 	int64_t until_s;
