@@ -105,6 +105,8 @@ write_record(struct zkq_call *call, struct usage *usage)
 	usage->counted = false;
 	put_int(record, "bytes", usage->bytes);
 	json_object_update(record, members);
+	if (json_is_null(json_object_get(record, "cleanup_problem")))
+		json_object_del(record, "cleanup_problem");
 	usage->changed = update_problem(queue, record); /* the limit may be raised */
 	if (!json_equal(record, old)) {
 		add_set(&call->plan, plan_multi(&call->plan, "store-usage", 0, 0), znode->node, znode->stat.version,
