@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What happens to the recording of a history while a store, a leader or a client is of 1.0.0."""
+import hashlib
 import json
+import os
+import time
 import unittest
 
-from harness import backends, historyfiles
+from harness import backends, historyfiles, plantedhistory
 from harness.storeclient import Client
 from harness.stories import QUEUE
 from versions import mixed
@@ -12,6 +15,8 @@ from versions.test_features import list_findings
 
 # Results expire within seconds, which no command would accept.
 SETTINGS = json.dumps({"v": 1, "retain_age": 1, "keep_history": 400 * 86400}).encode()
+RECORDED = "default.900.aaaaaaaaaaaa"
+needs_directory = unittest.skipIf(backends.BUCKET, "S3 cannot set the time of an object")
 
 
 def start(cluster, leader_version, store_version):
@@ -29,6 +34,22 @@ def run_until_removed(cluster, client):
     task = client.submit("true")
     cluster.wait(lambda: not cluster.live() and not cluster.ended(), DEADLINE_S, "the result is removed")
     return task
+
+
+def plant_files(cluster, task, has_record):
+    """Writes the old output and returned file of a task without a result. Returns the names of these objects."""
+    _, segment, token = task.split(".")
+    digest = hashlib.sha256(task.encode()).hexdigest()
+    space = plantedhistory.name_file(cluster, "").partition("/")[0]
+    names = {"%s/in/%s/%s" % (space, digest[:2], digest), "%s/out/%s/%s/1/stdout.001" % (space, segment, token)}
+    for name in names:
+        cluster.objects.write(name, task.encode())
+        os.utime(os.path.join(cluster.objects.path, name), (0, time.time() - 86400))
+    if has_record:
+        day = time.strftime("%Y-%m-%d", time.gmtime(time.time() - 86400))
+        line = plantedhistory.make_line(task, day, attempt=1, files_bytes=1, files_sha256=digest)
+        plantedhistory.plant(cluster, "%s/%s.0" % (segment, day), line)
+    return names
 
 
 class HistoryWrite(unittest.TestCase):
@@ -105,3 +126,25 @@ class HistoryWrite(unittest.TestCase):
             cluster.root = "/copy"
             cluster.store("s3")
             cluster.wait(lambda: historyfiles.ids(cluster.objects) == sorted(tasks), DEADLINE_S, "the copy is recorded")
+
+    @needs_directory
+    def test_prune_of_a_record_with_an_old_store(self):
+        """That store cannot serve the record, so the command must not claim that it has deleted the files."""
+        with mixed.Cluster(NEW) as cluster:
+            _, new, _ = start(cluster, NEW, OLD)
+            new.zkq("queue", "set", "default", "--keep-history=400d")
+            kept = plant_files(cluster, RECORDED, has_record=True)
+            self.assertIn("zkq-store is too old", new.zkq("prune", RECORDED, code=69).stderr)
+            self.assertLessEqual(kept, set(cluster.objects.names()))
+
+    @needs_directory
+    def test_prune_by_an_old_client(self):
+        """It deletes unused files, but not those of a record, which it cannot name."""
+        with mixed.Cluster(NEW) as cluster:
+            _, new, old = start(cluster, NEW, NEW)
+            new.zkq("queue", "set", "default", "--keep-history=400d")
+            kept = plant_files(cluster, RECORDED, has_record=True)
+            unused = plant_files(cluster, "default.901.bbbbbbbbbbbb", has_record=False)
+            self.assertIn("no such task", old.zkq("prune", RECORDED, code=1).stderr)
+            old.zkq("prune")
+            self.assertEqual((kept | unused) & set(cluster.objects.names()), kept)
