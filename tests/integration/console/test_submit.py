@@ -67,7 +67,8 @@ def count_calls(page, method):
 
 
 def read_figures(page):
-    facts = dict(zip(page.texts("dt"), page.texts("dd")))
+    texts = page.texts("dt, dd")  # in one call, because the page can change between two
+    facts = dict(zip(texts[::2], texts[1::2]))
     return [facts.get(name) for name in ("Process ID", "CPU time", "Memory")]
 
 
@@ -113,9 +114,8 @@ class Submit(unittest.TestCase):
         definition = items(cluster, "show", task)[0]["task"]
         self.assertEqual((task.split(".")[0], definition["time_limit"], definition["cpus"]), ("sales", 3600, 2))
 
-        page.wait(lambda: (read_figures(page)[0] or "").isdigit(), "the process id is shown")
         pid = page.wait(lambda: items(cluster, "show", task)[0].get("process", {}).get("pid"), "zkq show has it")
-        self.assertEqual(read_figures(page)[0], str(pid))
+        page.wait(lambda: read_figures(page)[0] == str(pid), "the same process id is shown")
         self.assertFalse(page.run(FIND_BUTTON, "main", "Change priority"))
         zkq(cluster, "cancel", task)
         page.wait(lambda: read_figures(page) == [None] * 3, "the figures are gone")
@@ -219,6 +219,7 @@ class Submit(unittest.TestCase):
         self.assertEqual(count_calls(page, "task.measure"), 0)
         page.visit("/task/" + running)
         page.wait(lambda: (read_figures(page)[0] or "").isdigit(), "the process id is shown")
+        page.wait(lambda: count_calls(page, "task.measure") > 0, "such calls are counted")
 
 
 class Users(usersfile.UsersCase):

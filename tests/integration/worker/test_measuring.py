@@ -169,8 +169,12 @@ class Keys(teamcase.TeamCase):
             )
             web = Web(cluster)
             request = {"id": task, "worker": "w1", "attempt": 1}
-            for key, has_figures in ("render", True), ("sales", False):
-                with contextlib.closing(
-                    web.send("POST", "/v1/task.measure", request, "digest:" + self.secret(key))
-                ) as connection:
-                    self.assertEqual(b"pid" in connection.getresponse().read(), has_figures)
+
+            def gets_figures(key):
+                connection = web.send("POST", "/v1/task.measure", request, "digest:" + self.secret(key))
+                with contextlib.closing(connection):
+                    return b'"pid"' in connection.getresponse().read()
+
+            # On a busy machine, the worker can miss the short timeout of a single request.
+            cluster.wait(lambda: gets_figures("render"), 60, "the worker responds to zkq-web")
+            self.assertFalse(gets_figures("sales"))
