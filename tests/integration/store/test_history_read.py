@@ -217,6 +217,16 @@ class PlantedRecords(Case):
         self.assertEqual(self.find_error("default.900.zzzzzzzzzzzz"), ("NotFound", 1))
         pages = Web(self.cluster)("GET", "/v1/tasks?history=true&until=2026-03-02T00:00:00Z")
         self.assertEqual([task["id"] for task in pages["items"]], [self.OLDER])
+        self.check_conditions()
+
+    def check_conditions(self):
+        """A search skips the records that lack the text of a condition, however JSON has spelled it."""
+        task = "default.902.dddddddddddd"
+        facts = {"name": 'caf\u00e9 "x"', "submitter": "zo\u00eb@desk", "task_excerpt": {"schedule": "nightly"}}
+        self.plant("902/2026-03-03.0", make_line(task, "2026-03-03", state="timeout", **facts))
+        for option in "--name=" + facts["name"], "--name=*x?", "--name=ca[f]*", "--user=zo\u00eb", "--schedule=nightly":
+            self.assertEqual(self.list_ids(option), [task], option)
+        self.assertEqual(self.list_ids("--state=failed,timeout"), [self.OLD, task])
 
     def test_watch_downloads_a_record_once(self):
         self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"))
