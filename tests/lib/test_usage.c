@@ -146,9 +146,8 @@ check_sums(const struct sample *samples, enum usage_grouping by, int from, int t
 		const char *text = record_encode(&arena, &record, &len);
 
 		usage_sum_add(&results, &samples[i].result);
-		usage_sum_add_record(&records, text, len);
+		ck_assert(usage_sum_add_record(&records, text, len));
 	}
-	ck_assert_int_eq(records.unreadable, 0);
 	usage_sum_describe(&results, of_results);
 	usage_sum_describe(&records, of_records);
 	ck_assert(json_equal(of_results, of_records));
@@ -189,8 +188,7 @@ START_TEST(truncated_records_are_unreadable)
 	struct usage_sum sum = { 0 };
 
 	for (size_t len = 0; len < sizeof text; len++)
-		usage_sum_add_record(&sum, text, len);
-	ck_assert_int_eq(sum.unreadable, sizeof text - 1);
+		ck_assert(usage_sum_add_record(&sum, text, len) == (len == strlen(text)));
 	ck_assert_int_eq(sum.total.tasks, 1);
 	usage_sum_free(&sum);
 }

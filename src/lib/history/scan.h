@@ -13,6 +13,10 @@
 /* Not an error of zkq.h: a visitor returns it to end a scan early, which then returns ZKQ_OK. */
 #define HISTORY_STOP 1
 
+/* For the id of a record that cannot be decoded. */
+#define INVALID_RECORD_FORMAT \
+	"the history is damaged: the record of %s is invalid; restore or remove its file in the store"
+
 /* A record is valid until the visitor returns. */
 struct history_record {
 	struct task_id id;

@@ -265,6 +265,8 @@ class PlantedRecords(Case):
                 self.cluster.objects.write(name, data)
                 self.assertEqual(self.find_error(self.OTHER)[0], "Damaged")
                 self.assertIn("damaged", self.zkq("status", "--history", "--since=2026-03-02", code=None).stderr)
+                usage = self.zkq("usage", "--since=2026-03-02", code=None)
+                self.assertEqual((usage.returncode > 0, usage.stdout, "damaged" in usage.stderr), (True, "", True))
         self.assertEqual(self.list_ids(tasks[0]), tasks[:1])
 
     def test_unavailable_store(self):
@@ -304,7 +306,10 @@ class PlantedRecords(Case):
         for command in ["status", "--history"], ["logs", self.OLD], ["get", self.OLD], ["results", job + "[1]"]:
             self.assertIn("cannot read the history of queue default", self.zkq(*command, code=69).stderr)
         for command in "wait", "explain", "retry", "cancel":
-            self.assertNotIn("no such task", self.zkq(command, self.OLD, code=None).stderr)
+            done = self.zkq(command, self.OLD, code=None)
+            self.assertNotEqual(done.returncode, 0, command)
+            self.assertIn("cannot read the history", done.stderr, command)
+            self.assertNotIn("no such task", done.stderr, command)
         self.assertIn(job, self.zkq("status", self.OLD, job, code=69).stdout)
 
     def test_rights(self):
