@@ -44,7 +44,15 @@ struct job_info {
  * empty.
  */
 int job_read(struct zkq_call *call, const struct task_id *id, struct job_info *job);
-/* Like job_read(), for the job of a member. The member's id does not contain the segment of the job. */
+/*
+ * The segments of the history that are searched for the job of a member. The largest job fills about a hundred, and
+ * other clients may submit tasks meanwhile.
+ */
+#define JOB_SEGMENTS_MAX 500
+/*
+ * Like job_read(), for the job of a member. The member's id does not contain the segment of the job. Returns ZKQ_ESIZE,
+ * without a message, if the job may be in the history beyond JOB_SEGMENTS_MAX.
+ */
 int job_read_of_member(struct zkq_call *call, const struct task_id *member, struct job_info *job);
 void job_info_free(struct job_info *job);
 /* Sets *id to the id that the member with this number has if it exists. Returns false if it cannot exist. */

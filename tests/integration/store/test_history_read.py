@@ -228,6 +228,18 @@ class PlantedRecords(Case):
             self.assertEqual(self.list_ids(option), [task], option)
         self.assertEqual(self.list_ids("--state=failed,timeout"), [self.OLD, task])
 
+    def test_job_of_a_member_is_not_denied(self):
+        """The search for the job can reach its limit, or fail. Neither means that the job does not exist."""
+        libclient.require_library(self)
+        self.called, self.problems = set(), []
+        call = self.stack.enter_context(libclient.Client(self, self.cluster, self.cluster.root))
+        self.plant("900/2026-03-01.0", make_line(self.OLD + "_1", "2026-03-01"))
+        self.assertIn(
+            "give the id of the job", call("job.get", error=unittest.mock.ANY, id=self.OLD + "_1")["error"]["message"]
+        )
+        self.store.terminate()
+        call("job.get", error="StoreDown", id=self.OLD + "_1")
+
     def test_watch_downloads_a_record_once(self):
         self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"))
         live = self.client.submit("--hold", "true")

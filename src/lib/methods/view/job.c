@@ -626,7 +626,13 @@ find_job(struct job_view *view, const json_t *request, struct task_id *id)
 
 	if (error == ZKQ_OK && token_is_member(id->token, NULL, NULL)) {
 		error = job_read_of_member(view->call, id, &view->job);
-		*id = view->job.id;
+		if (error == ZKQ_ESIZE)
+			return call_fail(view->call, error,
+			    "%.100s: its job is not in the next %d segments of the history; give the id of the job",
+			    get_string(request, "id"), JOB_SEGMENTS_MAX);
+		/* After an error, the caller still needs the queue. */
+		if (error == ZKQ_OK)
+			*id = view->job.id;
 	}
 
 	if (error != ZKQ_OK)
