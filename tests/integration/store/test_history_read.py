@@ -26,6 +26,19 @@ PIPELINE = {
         "last": {"after": "check", "shell": "echo end | tee end", "return": "end"},
     },
 }
+# The stage "probe" has nothing to do, and the second member of "part" fails until it is given up.
+PARTIAL = {
+    "stages": {
+        "probe": {"skip-on": 99, "shell": "sleep 0.01; exit 99"},
+        "load": {"after": "probe", "shell": "echo load"},
+        "part": {
+            "array": "1-2",
+            "retries": 0,
+            "shell": "sleep 0.01; test {} = 1 && echo {} | tee part{}",
+            "return": "part{}",
+        },
+    }
+}
 # The first is the one change that accepts a record. The second asks a worker about a running attempt.
 EXEMPT = "store.prune", "task.measure"
 # The members of a request without which a changing method refuses it.
@@ -98,8 +111,19 @@ class RealRecords(Case):
         self.retry = self.zkq("retry", self.pipeline).stdout.strip()
         self.again = self.zkq("retry", self.failed).stdout.strip()
         self.zkq("wait", self.retry, self.again, code=None)
-        jobs = [self.array, self.pipeline, self.retry]
-        return [self.done, self.failed, self.array + "_2", self.retry + "/make[1]", self.pipeline + "/check", *jobs]
+        members = [self.array + "_2", self.retry + "/make[1]", self.pipeline + "/check"]
+        self.jobs = [self.array, self.pipeline, self.retry]
+        return [self.done, self.failed, *members, *self.run_partial_job(), *self.jobs]
+
+    def run_partial_job(self):
+        """Adds a job that succeeds with skipped members and a given-up one. Returns the texts that name these."""
+        self.client.write("partial.yaml", json.dumps(PARTIAL))
+        first = self.client.submit("--name=partial", "partial.yaml")
+        self.zkq("wait", first, code=1)
+        self.partial = self.zkq("retry", "--skip=part[2]", first).stdout.strip()
+        self.zkq("wait", self.partial)
+        self.jobs += [first, self.partial]
+        return [self.partial + member for member in ("/probe", "/load", "/part[2]")]
 
     def remove_results(self):
         """Does what retention would do, after the store has recorded the results."""
@@ -120,7 +144,7 @@ class RealRecords(Case):
         ]
 
     def read_all(self, handles, texts):
-        replies, members = {}, [job + "[*]" for job in (self.array, self.pipeline, self.retry)]
+        replies, members = {}, [job + "[*]" for job in self.jobs]
         for way, call in enumerate(handles):
             for method in list_methods(changing=False):
                 parameters = list_parameters(method)
@@ -131,6 +155,7 @@ class RealRecords(Case):
                     if method == "task.wait":
                         reply["items"].sort(key=lambda item: item["id"])
                     replies[way, method, request.get("id")] = reply
+            replies[way, "usage"] = comparable(call("cluster.usage", by="name")["groups"])
             for of_members in False, True:
                 listed = call("task.list", history=True, members=of_members, totals_up_to=100)["items"]
                 replies[way, "list", of_members] = sorted(comparable(listed), key=lambda item: item["id"])
@@ -148,6 +173,7 @@ class RealRecords(Case):
             self.assertEqual(reply, before[key], key)
         self.assertNotIn(SECRET, json.dumps(historyfiles.lines(self.cluster.objects)))
         self.check_commands()
+        self.check_partial_job()
         self.check_refusals(handles)
         self.check_expired_files()
         self.assertEqual(self.problems, [])
@@ -165,7 +191,17 @@ class RealRecords(Case):
         program = "import sys, zkq; c = zkq.Client(); print(c.task(sys.argv[1]).output(), len(c.tasks(history=True)))"
         environment = self.cluster.environment | manpages.python_environment()
         printed = subprocess.check_output([sys.executable, "-c", program, self.done], env=environment, text=True)
-        self.assertRegex(printed, r"hello(?s:.*) 5\n")
+        self.assertRegex(printed, r"hello(?s:.*) 6\n")
+
+    def check_partial_job(self):
+        job, given_up = json.loads(self.zkq("show", "--json", self.partial, self.partial + "/part[2]").stdout)["items"]
+        self.assertEqual((job["job"]["given_up_members"], given_up["reason_code"]), ("part[2]", "GivenUp"))
+        self.assertEqual(job["reason"], "nothing to do for probe, load")
+        groups = json.loads(self.zkq("usage", "--json", "--by=name").stdout)["groups"]
+        counts = {group["key"]: (group["tasks"], group["failures"], group["slot_hours"] > 0) for group in groups}
+        # Both tries have skipped the two stages. The given-up member is a task besides the one that has failed.
+        expected = {"probe": (2, 0, True), "load": (2, 0, False), "part": (3, 1, True)}
+        self.assertEqual({name: counts[name] for name in expected}, expected)
 
     def check_refusals(self, handles):
         tasks = [self.done, self.again, self.array, self.array + "[2]", self.array + "_2"]
