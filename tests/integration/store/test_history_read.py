@@ -274,7 +274,8 @@ class PlantedRecords(Case):
             "give the id of the job", call("job.get", error=unittest.mock.ANY, id=self.OLD + "_1")["error"]["message"]
         )
         self.store.terminate()
-        call("job.get", error="StoreDown", id=self.OLD + "_1")
+        for member in "_1", "[1]":
+            call("job.get", error="StoreDown", id=self.OLD + member)
 
     def test_watch_downloads_a_record_once(self):
         self.plant("900/2026-03-01.0", make_line(self.OLD, "2026-03-01"))

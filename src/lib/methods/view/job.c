@@ -670,9 +670,11 @@ run_get(struct zkq_call *call, const json_t *request)
 	free(view.samples);
 	free(view.ends);
 	free(view.given_up);
+	const char *name = id.queue[0] ? task_id_format(&call->arena, &id) : get_string(request, "id");
+
 	/* Without the history, tries and members would be missing. */
-	if ((error == ZKQ_OK || error == ZKQ_ENOENT) && history_has_failed(call, id.queue))
-		return history_check(call, task_id_format(&call->arena, &id));
+	if ((error == ZKQ_OK || error == ZKQ_ENOENT) && history_has_failed(call, name))
+		return history_check(call, name);
 	if (error == ZKQ_ENOENT)
 		return call_fail(call, error, "%.100s: " NO_JOB_MESSAGE, get_string(request, "id"));
 	return error;
