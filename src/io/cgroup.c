@@ -465,10 +465,13 @@ cgroup_forbid_port(struct cgroup *cgroup, int port)
 int
 cgroup_create_child(struct cgroup *cgroup, const char *child)
 {
-	if (mkdirat(cgroup->fd, child, 0755) == 0)
-		fchmodat(cgroup->fd, child, 0755, 0); /* for the HTTP process, as in cgroup_new() */
-	else if (errno != EEXIST)
+	if (mkdirat(cgroup->fd, child, 0755) == 0) {
+		/* The HTTP process reads the statistics, as in cgroup_new(). */
+		if (fchmodat(cgroup->fd, child, 0755, 0) != 0)
+			return -1;
+	} else if (errno != EEXIST) {
 		return -1;
+	}
 	return openat(cgroup->fd, child, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
