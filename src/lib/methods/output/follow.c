@@ -13,6 +13,7 @@
 #include "lib/methods/output/attempt.h"
 #include "lib/methods/output/claim_search.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/history.h"
 
 #define CONNECT_PAUSE_MS 75    /* spares other short tasks the cost of OpenSSL, if their result has all output */
 #define SEARCH_PAUSE_MS 2000   /* the longest pause between checks of the claim */
@@ -52,6 +53,7 @@ output_follow_one_attempt(struct output *output)
 	}
 }
 
+/* If ZooKeeper has neither the task nor its result, output->task remains NULL; see read_record(). */
 static void
 on_result(void *context, const struct answer *answer)
 {
@@ -60,8 +62,29 @@ on_result(void *context, const struct answer *answer)
 	output->final = true;
 	if (answer->kind == ANSWER_RESULT)
 		output->task = describe_result(&output->id, &answer->result);
-	else
-		output_set_error(output, answer->kind == ANSWER_REFUSED ? error_of_refusal(answer) : ZKQ_ENOENT);
+	else if (answer->kind == ANSWER_REFUSED)
+		output_set_error(output, error_of_refusal(answer));
+}
+
+static void
+on_record(void *context, const struct zk_reply *reply)
+{
+	struct output *output = context;
+
+	if (reply->tag != TAG_HISTORY)
+		return;
+	output->task = describe_result(&output->id, &reply->record.result);
+	put_bool(output->task, "from_history", true);
+}
+
+/* Searches the history for a task that the submitter has not found, because the submitter knows only ZooKeeper. */
+static void
+read_record(struct output *output)
+{
+	plan_get(&output->call->plan, 0, 0, node_result(&output->id), REC_RESULT, false);
+	output_set_error(output, history_read_results(output->call, REC_RESULT, on_record, output));
+	if (!output->task)
+		output_set_error(output, ZKQ_ENOENT);
 }
 
 /* Returns whether the task is still live after the pause. */
@@ -191,6 +214,9 @@ output_follow_all_attempts(struct output *output)
 	    (struct call){ .kind = CALL_WAIT, .ids = { .ids = &output->id, .count = 1 } }, on_result, output);
 	follow_claims(output);
 	submission_stop(&waiting);
+	if (output->error == ZKQ_OK && !output->task)
+		read_record(output);
+
 	const enum output_source source = output_last_attempt(output) ? output_read_last_attempt(output) : SOURCE_NONE;
 	put_int(output->call->reply, "missed_attempts", output->missed);
 	return source;
