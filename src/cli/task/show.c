@@ -333,7 +333,10 @@ print_causes(const json_t *job)
 	causes_free(&causes);
 }
 
-/* Without its definition, a task still has a few of the fields as members of its own. */
+/*
+ * Without its definition, a task still has a few of the fields as members of its own. A record of the history has an
+ * excerpt in place of the definition.
+ */
 static void
 print_definition(const json_t *task)
 {
@@ -350,8 +353,10 @@ print_definition(const json_t *task)
 		print_text("About", "", task, "description");
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
+		print_text("Retry of", "", definition, "retry_of");
 		print_text("Hook of", "", task, "hook_of");
 		print_text("Schedule", "", task, "schedule");
+		task_print_retry_choices(definition);
 	}
 
 	print_date(task);

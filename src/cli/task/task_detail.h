@@ -16,6 +16,8 @@ void print_value(const json_t *value);
 
 /* Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. */
 void task_print_definition(const json_t *definition);
+/* Prints only the lines about the results that retries have kept, and about the members that they have given up. */
+void task_print_retry_choices(const json_t *definition);
 /* Prints the counts, limits and unsuccessful members of a job. Does nothing for another task. */
 void task_print_job(const json_t *task);
 /*
