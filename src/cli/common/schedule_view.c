@@ -51,8 +51,8 @@ cron_report_repeat(const char *queue, const char *name)
 	    &reply);
 	EACH_ITEM (follower, json_object_get(reply, "items"))
 		cli_message_once(
-		    "%s follows %s, but does not run again by itself for times that have ended or were missed; "
-		    "to list them: zkq cron show %s -Q %s",
+		    "%s follows %s: its waiting runs start by themselves, but runs that have ended or were missed "
+		    "are not repeated; to list its runs: zkq cron show %s -Q %s",
 		    get_string(follower, "name"), name, get_string(follower, "name"), queue);
 }
 
