@@ -5,6 +5,7 @@ import functools
 import gzip
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -43,10 +44,22 @@ PARTIAL = {
 EXEMPT = "store.prune", "task.measure"
 # The members of a request without which a changing method refuses it.
 ARGUMENTS = {"task.migrate": {"to": "w1"}, "task.signal": {"signal": "HUP"}, "task.update": {"priority": 1}}
+USUAL_OPTIONS = {"earlier_members": True, "service": True, "totals_up_to": 100}
 
 
 def list_parameters(method):
     return schema.OPERATIONS[method]["requestBody"]["content"]["application/json"]["schema"].get("properties", {})
+
+
+def list_variants(method):
+    """Returns the usual options of a request, followed by a copy for each boolean parameter, which inverts it."""
+    parameters = list_parameters(method)
+    usual = {name: value for name, value in USUAL_OPTIONS.items() if name in parameters}
+    variants = [usual]
+    for name, parameter in parameters.items():
+        if schema.resolve(parameter).get("type") == "boolean":
+            variants.append(usual | {name: not usual.get(name)})
+    return variants
 
 
 def list_methods(changing):
@@ -58,6 +71,15 @@ def list_methods(changing):
         and (operation.get("tags") == ["Changing tasks"]) == changing
         and method not in EXEMPT
     ]
+
+
+def list_requests(method, options, texts, members):
+    """Returns the requests with which a method reads the tasks. Each of the members names several tasks."""
+    if "id" in list_parameters(method):
+        return [options | {"id": text} for text in texts]
+    if options.get("any"):  # of several results, any may come first
+        return [options | {"ids": [text]} for text in texts]
+    return [options | {"ids": texts + members}]
 
 
 def comparable(value):
@@ -125,15 +147,16 @@ class RealRecords(Case):
         self.jobs += [first, self.partial]
         return [self.partial + member for member in ("/probe", "/load", "/part[2]")]
 
-    def remove_results(self):
-        """Does what retention would do, after the store has recorded the results."""
+    def remove_results(self, only=""):
+        """Does what retention would do, after the store has recorded the results. only is the token of a job."""
         historyfiles.run_pass(self.cluster)
         done = self.cluster.root + "/queues/default/done/"
         for segment in self.cluster.children(done[:-1]):
             for _ in range(2):
                 self.cluster.client.set(done + segment, self.cluster.client.get(done + segment)[0] or b"")
             for name in self.cluster.children(done + segment):
-                self.cluster.client.delete("%s%s/%s" % (done, segment, name))
+                if only in name:
+                    self.cluster.client.delete("%s%s/%s" % (done, segment, name))
 
     def connect(self):
         """Returns a handle for ZooKeeper, and one for a URL."""
@@ -147,14 +170,16 @@ class RealRecords(Case):
         replies, members = {}, [job + "[*]" for job in self.jobs]
         for way, call in enumerate(handles):
             for method in list_methods(changing=False):
-                parameters = list_parameters(method)
-                options = {"earlier_members": True, "totals_up_to": 100}
-                options = {name: value for name, value in options.items() if name in parameters}
-                for request in [{"ids": texts + members}] if "ids" in parameters else [{"id": text} for text in texts]:
-                    reply = comparable(call(method, error=unittest.mock.ANY, **request, **options))
+                usual, *others = list_variants(method)
+                requests = list_requests(method, usual, texts, members)
+                # To save time, the other options are tried only with a task, a kept member and its job.
+                for options in others:
+                    requests += list_requests(method, options, [self.done, self.retry + "/make[1]", self.retry], [])
+                for request in requests:
+                    reply = comparable(call(method, error=unittest.mock.ANY, **request))
                     if method == "task.wait":
-                        reply["items"].sort(key=lambda item: item["id"])
-                    replies[way, method, request.get("id")] = reply
+                        reply["items"].sort(key=lambda item: item.get("id", ""))
+                    replies[way, method, json.dumps(request)] = reply
             replies[way, "usage"] = comparable(call("cluster.usage", by="name")["groups"])
             for of_members in False, True:
                 listed = call("task.list", history=True, members=of_members, totals_up_to=100)["items"]
@@ -170,7 +195,8 @@ class RealRecords(Case):
         self.remove_results()
         self.assertFalse(self.cluster.ended())
         for key, reply in self.read_all(handles, texts).items():
-            self.assertEqual(reply, before[key], key)
+            with self.subTest(key):
+                self.assertEqual(reply, before[key])
         self.assertNotIn(SECRET, json.dumps(historyfiles.lines(self.cluster.objects)))
         self.check_commands()
         self.check_partial_job()
@@ -178,9 +204,34 @@ class RealRecords(Case):
         self.check_expired_files()
         self.assertEqual(self.problems, [])
 
+    def test_retry_reports_an_unreadable_history(self):
+        """The retry keeps a member of the first try, whose record is in a damaged file."""
+        script = "test {} = 1 -o -e %s && echo {} >out{}" % self.client.path("flag")
+        first = self.client.submit("--array=1-2", "--retries=0", "--return=out{}", "--shell", script)
+        self.zkq("wait", first, code=1)
+        second = self.zkq("retry", first).stdout.strip()
+        self.zkq("wait", second, code=1)
+        self.remove_results(only=first.split(".")[-1])
+        files = {name: self.cluster.objects.read(name) for name in self.cluster.objects.names() if "/history/" in name}
+        for name, data in files.items():
+            self.cluster.objects.write(name, data[:-4])
+        self.client.write("flag", "")
+
+        printed = self.zkq("retry", "--follow", second, code=125).stderr
+        self.assertRegex(printed, "cannot read the results of 1 member .*damaged")
+        self.assertNotIn("retention", printed)
+        for name, data in files.items():
+            self.cluster.objects.write(name, data)
+        self.zkq(*re.search("'zkq (get --apply .*?)'", printed)[1].split())
+        self.assertEqual((self.client.read("out1"), self.client.read("out2")), ("1\n", "2\n"))
+
     def check_commands(self):
         self.assertRegex(self.zkq("show", self.failed).stdout, "Source +the queue's history(?s:.*)Command .*ls none")
-        self.assertEqual(self.zkq("logs", self.done).stdout, "hello\n")
+        for options in [], ["--follow"]:
+            self.assertEqual(self.zkq("logs", *options, self.done).stdout, "hello\n")
+        self.assertEqual(self.zkq("logs", "--follow", self.retry).stdout, self.zkq("logs", self.retry).stdout)
+        for command in "show", "logs", "get":
+            self.assertIn("zkq status --history --name=partial", self.zkq(command, "partial", code=1).stderr)
         self.zkq("wait", self.done, self.retry)
         self.zkq("get", "--apply", self.done)
         self.zkq("get", "--directory=got", self.retry)
@@ -188,15 +239,20 @@ class RealRecords(Case):
         self.assertEqual(self.zkq("status", "--all", "--no-header").stdout, "")
         items = self.zkq("results", "--history", "--name=test", "--no-header", "--output=item").stdout
         self.assertCountEqual(items.split(), ["x", "y"])
-        program = "import sys, zkq; c = zkq.Client(); print(c.task(sys.argv[1]).output(), len(c.tasks(history=True)))"
+        program = (
+            "import sys, zkq; client = zkq.Client(); task = client.task(sys.argv[1]);"
+            "print(task.output(), list(task.follow()), len(client.tasks(history=True)))"
+        )
         environment = self.cluster.environment | manpages.python_environment()
         printed = subprocess.check_output([sys.executable, "-c", program, self.done], env=environment, text=True)
-        self.assertRegex(printed, r"hello(?s:.*) 6\n")
+        self.assertRegex(printed, r"hello(?s:.*)hello.* 6\n")
 
     def check_partial_job(self):
         job, given_up = json.loads(self.zkq("show", "--json", self.partial, self.partial + "/part[2]").stdout)["items"]
         self.assertEqual((job["job"]["given_up_members"], given_up["reason_code"]), ("part[2]", "GivenUp"))
         self.assertEqual(job["reason"], "nothing to do for probe, load")
+        shown = self.zkq("show", self.partial).stdout
+        self.assertRegex(shown, r"Retry of +%s\nGiven up +part\[2\]; chosen by " % self.jobs[-2])
         groups = json.loads(self.zkq("usage", "--json", "--by=name").stdout)["groups"]
         counts = {group["key"]: (group["tasks"], group["failures"], group["slot_hours"] > 0) for group in groups}
         # Both tries have skipped the two stages. The given-up member is a task besides the one that has failed.
@@ -352,7 +408,8 @@ class PlantedRecords(Case):
             self.assertRaises(BlockingIOError, silent.accept)
 
         self.assertEqual(self.find_error(self.OLD), ("StoreDown", 69))
-        for command in ["status", "--history"], ["logs", self.OLD], ["get", self.OLD], ["results", job + "[1]"]:
+        readers = ["logs", self.OLD], ["logs", "--follow", self.OLD], ["get", self.OLD], ["results", job + "[1]"]
+        for command in ["status", "--history"], *readers:
             self.assertIn("cannot read the history of queue default", self.zkq(*command, code=69).stderr)
         for command in "wait", "explain", "retry", "cancel":
             done = self.zkq(command, self.OLD, code=None)
