@@ -254,7 +254,7 @@ def last_task():
             "last",
             run(["results", "--no-header", "last"], tree=here, env=last),
             1,
-            out="default.1.tok000000001,true,waiting,,,,\n",
+            out="default.1.tok000000001,true,waiting,,,,,\n",
         )
         expect(
             "last of another cluster",
