@@ -362,7 +362,7 @@ job_report_end(const json_t *job, bool print)
 		causes_add_members(&failures, job);
 
 	const bool essential = json_object_size(failures.groups) || task_must_explain(job);
-	/* A job that is done has a reason only if it left out workers or stages, which its exit status does not show. */
+	/* A job that is done has a reason only if it left out workers or stages; its exit status hides that. */
 	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {
 		print_counts(job, &totals);
 		causes_print(&failures, id);
