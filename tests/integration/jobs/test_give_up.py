@@ -242,6 +242,29 @@ class GiveUp(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(user.path("in"))), ["a.gz", "b.gz", "bad"])
         self.assertEqual(user.show("last[3]")["item"], "in/bad")
 
+    @stories.slow
+    def test_edit_of_a_given_up_member_is_not_written(self):
+        """Each member is sent the whole directory, and changes one file in it."""
+        for index in 1, 2, 3:
+            self.user.write("d/%d" % index, "in\n")
+        script = "echo out >>d/{}; test {} != 2"
+        self.zkq("run", "-q", "--array=1-3", "--send=d", "--return=d", "--shell", script, code=1)
+        self.zkq("retry", "--follow", "--skip=[2]", "last")
+        self.assertEqual([self.user.read("d/%d" % i) for i in (1, 2, 3)], ["in\nout\n", "in\n", "in\nout\n"])
+
+    @stories.slow
+    def test_failed_stage_in_a_chain(self):
+        self.user.fail_pipeline(CHAIN.replace("echo b ran", "false"))
+        self.assertEqual(self.zkq("retry", "--follow", "--skip=b", "last").stdout, "c ran\n")
+        self.assertIn("given up", self.zkq("logs", "last/b").stderr)
+        self.assertIn("none of them has failed", self.zkq("logs", "--failed", "last", code=1).stderr)
+
+    @stories.slow
+    def test_members_that_have_not_failed_are_counted_without_a_terminal(self):
+        self.zkq("run", "-q", "--array=1-20", "-j1", "--max-fails=0", "--shell", "test {} != 2", code=1)
+        self.assertIn("18 of them did not fail", self.zkq("retry", "--wait", "--skip=[*]", "last").stderr)
+        self.assertEqual(self.user.given_up(), ["[%d]" % index for index in range(2, 21)])
+
     def test_members_that_have_not_failed_need_a_confirmation(self):
         user = self.user
         self.zkq("run", "-q", "--array=1-20", "-j1", "--max-fails=0", "--shell", "test {} != 2", code=1)

@@ -129,6 +129,28 @@ class SkipOn(unittest.TestCase):
         self.assertEqual(self.client.read("report.txt"), "load1\nload2\n")
         self.cluster.judge()
 
+    @stories.slow
+    def test_empty_day_after_a_day_with_data(self):
+        """The earlier files stay, nothing counts as failed, and a retry of the last stage asks the check again."""
+        self.client.write("data", "")
+        self.zkq("run", "-q", "p.yaml")
+        os.remove(self.client.path("data"))
+        self.assertIn(REASON, self.zkq("run", "-q", "p.yaml").stderr)
+        self.assertEqual(self.client.read("report.txt"), "load1\nload2\n")
+
+        job = self.show("sales")["id"]
+        self.assertIn("failed=0", self.zkq("logs", job).stdout)
+        self.assertIn("none of them has failed", self.zkq("logs", "--failed", job, code=1).stderr)
+        self.assertIn("it has succeeded", self.zkq("retry", job, code=1).stderr)
+        self.assertEqual(self.zkq("retry", "--failed", "--dry-run").stdout, "")
+        self.assertEqual(self.zkq("run", "-q", "--after", job, "echo", "after").stdout, "after\n")
+
+        self.client.write("data", "")
+        self.zkq("retry", "--follow", "--from=report", job)
+        self.assertEqual(list_members(self.client, "sales"), dict.fromkeys([*SKIPPED, "end"], DONE))
+        self.assertEqual(self.client.read("asked"), "asked\n" * 3)
+        self.cluster.judge()
+
     def test_stage_changes_no_local_file(self):
         self.client.write("d/a", "keep\n")
         write_pipeline(
@@ -236,9 +258,10 @@ stages:
     def test_schedule(self):
         """An empty day is a successful run: it sends no alert, releases the follower, and is not backfilled."""
         schedules = {
-            "sales": {"at": "02:00", "file": "p.yaml", "on-fail": "touch " + self.client.path("alert")},
+            "sales": {"at": "02:00", "file": "p.yaml", "on-fail": "echo $ZKQ_HOOK_ID >>" + self.client.path("alerts")},
             "mart": {"at": "06:00", "follows": "sales", "command": "true"},
         }
+        self.client.write("alerts", "")
         zone, day = zone_at_noon()[0], "--date={0}..{0}".format(days_ago(2))
         self.client.write("s.yaml", json.dumps({"tz": zone, "schedules": schedules}))
         self.zkq("cron", "apply", "s.yaml")
@@ -254,7 +277,13 @@ stages:
         self.zkq("cron", "run", "--wait", day, "sales")
         self.assertEqual(self.client.read("asked"), "asked\n")
         self.assertNotIn(REASON, self.zkq("cron", "run", "--wait", "--again", day, "sales").stderr)
-        self.assertFalse(os.path.exists(self.client.path("alert")))
+
+        # Hooks run after their job has ended. The alert of a later failure shows that earlier ones would have started.
+        os.remove(self.client.path("data"))
+        self.client.write("bad-end", "")
+        failed = self.zkq("cron", "run", "--wait", "sales", code=1).stdout.strip()
+        self.cluster.wait(lambda: failed in self.client.read("alerts") and not self.cluster.live(), 60, "the alert")
+        self.assertEqual(self.client.read("alerts").split(), [failed])
 
     @stories.direct
     def test_new_leader_and_import(self):

@@ -14,7 +14,9 @@ import threading
 import unittest
 
 from harness import stories
+from harness.conditions import daily
 from harness.stories import Cluster
+from harness.userdir import Client
 
 try:
     from aiosmtpd.smtp import SMTP
@@ -356,6 +358,54 @@ class Alerts(unittest.TestCase):
             self.assertEqual(
                 {task: event["other_failures"] for task, event in reported(["recovered"]).items()}, {retry: 2}
             )
+            cluster.audit()
+
+    def set_import_schedule(self, cluster, to, *times):
+        """Creates a schedule whose load fails if the returned client has the file "data", and is skipped otherwise."""
+        targets = self.start(cluster, to)
+        client = Client(cluster, "user")
+        stages = {
+            "check": {"shell": "test -e %s || exit 99" % client.path("data"), "skip-on": 99},
+            "load": {"after": "check", "command": "false"},
+        }
+        client.write("p.yaml", json.dumps({"stages": stages}))
+        client.zkq("cron", "set", "import", *times, *targets, "p.yaml")
+        return client
+
+    def wait_for_event(self, cluster, to, *kinds):
+        def find_event():
+            return next((event for post in list(to.posts) for event in post["events"] if event["event"] in kinds), None)
+
+        return cluster.wait(find_event, 120, "the event " + " or ".join(kinds))
+
+    @stories.slow
+    def test_run_with_nothing_to_do_ends_a_failure(self):
+        with Receivers() as to, Cluster() as cluster:
+            client = self.set_import_schedule(cluster, to, "--every=3s")
+            client.write("data", "")
+            self.wait_for_event(cluster, to, "failing", "ended")
+            os.remove(client.path("data"))
+            recovery = self.wait_for_event(cluster, to, "recovered")
+            self.assertEqual((recovery["state"], recovery["reason_code"]), ("done", "NothingToDo"))
+            self.wait_for_text(cluster, to, "import has recovered")
+            self.assertEqual(json.loads(client.zkq("status", "--json").stdout)["problems"], [])
+            client.zkq("cron", "remove", "import")
+            self.wait_until_idle(cluster)
+            cluster.audit()
+
+    @stories.slow
+    def test_empty_day_is_silent_and_given_up_day_recovers(self):
+        with Receivers() as to, Cluster() as cluster:
+            client = self.set_import_schedule(cluster, to, *daily(2))
+            client.zkq("cron", "run", "--wait", "--date=2025-11-01", "import")
+            client.write("data", "")
+            failed = client.zkq("cron", "run", "--wait", "--date=2025-11-02", "import", code=1).stdout.strip()
+            self.wait_for_event(cluster, to, "failing", "ended")
+            retry = client.zkq("retry", "--wait", "--skip=load", failed).stdout.strip()
+            recovery = self.wait_for_event(cluster, to, "recovered")
+            self.assertEqual(recovery["given_up_members"], "load")
+            self.wait_until_idle(cluster)
+            self.assertEqual([event["id"] for post in to.posts for event in post["events"]], [failed, retry])
             cluster.audit()
 
     def test_failed_job_and_its_failed_hook(self):

@@ -41,6 +41,18 @@ class SkipOn(unittest.TestCase):
             self.assertEqual(client.read("asked"), "asked\n" * 3)
             self.assertEqual(list_states(client, "sales")["report"], "skipped")
 
+    @stories.slow
+    def test_old_worker_and_old_leader(self):
+        """The stage fails. An old client refuses the file, because it does not know the field."""
+        with mixed.Cluster(OLD) as cluster:
+            _, client = start_cluster(cluster, OLD)
+            self.assertEqual(client.zkq("run", "-q", "p.yaml", code=99).stdout, "failed=1\n")
+            states = {name: state for name, (state, _) in EMPTY_DAY.items()}
+            self.assertEqual(list_states(client, "sales"), {**states, "check": "failed"})
+            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            write_pipeline(old)
+            self.assertIn("skip-on", old.zkq("submit", "p.yaml", code=65).stderr)
+
     def test_old_leader_fails_the_job(self):
         """It also keeps the segment of the check, which delays nothing, and which a new leader deletes."""
         with mixed.Cluster(OLD) as cluster:
@@ -72,6 +84,40 @@ class SkipOn(unittest.TestCase):
                 self.assertEqual(client.zkq("logs", job + "/end").stdout, "failed=1\n")
             client.zkq("retry", "--wait", job)
             cluster.judge()
+
+    @stories.slow
+    def test_old_client_reads_the_marks(self):
+        """Its fsck accepts the skipped members, both while the job runs and afterwards."""
+        with mixed.Cluster(NEW) as cluster:
+            _, client = start_cluster(cluster, NEW)
+            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            client.write("wait", "")
+            job = client.submit("p.yaml")
+            await_skipped(client, job)
+            old.zkq("admin", "fsck")
+            os.remove(client.path("wait"))
+            old.zkq("wait", job)
+            self.assertRegex(
+                old.zkq("results", "-o", "id,state,reason", job).stdout, "SKIPPED +check had nothing to do"
+            )
+            old.zkq("admin", "fsck")
+
+    @stories.slow
+    def test_old_client_cannot_change_the_options_of_a_schedule(self):
+        """It refuses, instead of storing the pipeline without the field that it does not know."""
+        with mixed.Cluster(NEW) as cluster:
+            _, client = start_cluster(cluster, NEW)
+            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            client.zkq("cron", "set", "nightly", *daily(2), "p.yaml")
+            refusal = old.zkq("cron", "set", "nightly", "--retries=3", code=65)
+            self.assertRegex(refusal.stderr, "not changed.*skip_on: unknown field.*upgrade zkq")
+            shown = client.zkq("cron", "show", "nightly").stdout
+            self.assertNotIn("retries: 3", shown)
+            self.assertIn("skip-on: 99", shown)
+            job = old.zkq("cron", "run", "--wait", "nightly").stdout.strip()
+            self.assertEqual(list_members(client, job), EMPTY_DAY)
+            self.assertEqual(client.read("asked"), "asked\n")
+            client.zkq("admin", "fsck")
 
     def test_old_client_and_old_web(self):
         with mixed.Cluster(NEW) as cluster:
