@@ -42,6 +42,7 @@ OPERANDS = {
     "limit set": ["db", "3"],
     "logs": ["DONE"],
     "migrate": ["WAITING"],
+    "prune": [],
     "queue create": ["created"],
     "queue pause": ["spare"],
     "queue remove": ["spare"],
@@ -180,9 +181,8 @@ class Proposals(unittest.TestCase):
                             word = OPTION_VALUES[arguments[-1]]
                         elif re.fullmatch("%s|[A-Z]+", word):
                             word = operands.pop(0)
-                        arguments.append(
-                            word.replace("--%s=", "--name=").replace(VALUE, "value").replace("TIMES", "@yearly")
-                        )
+                        word = word.replace("--%s=", "--name=").replace(VALUE, "value")
+                        arguments.append(word.replace("TIMES", "@yearly").replace("=TIME", "=400d"))
                     done = self.paste(cluster, "zkq %s --timeout=1s %s" % (name, shlex.join(arguments)))
                     self.assertNotEqual(done.returncode, 64, done.stderr)
                     self.assertNotIn("--help", done.stderr)

@@ -316,7 +316,7 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
         self.assertIn("the files of 1 successful member were not written", done.stderr)
         self.assertIn("would change the input of the job: 1;", done.stderr)
-        (advice,) = re.findall("zkq get .*; cp .*", done.stderr)
+        (advice,) = re.findall("zkq retry .*--skip.*", done.stderr)
         self.assertIn(advice, client.zkq("get", "--force", "last", code=1).stderr)
         subprocess.run(
             advice.replace("zkq", shlex.join(self.cluster.program("zkq"))),
