@@ -114,13 +114,15 @@ def find_proposals(commands, takes_value):
     """Yields the file, the name of the command, and its arguments."""
     names = "|".join(commands)
     for path in sorted(SRC.glob("**/*")):
-        if path.suffix not in (".c", ".js"):
+        # The form builds its command from several lists, so console/test_submit.py pastes what the form shows.
+        if path.suffix not in (".c", ".js") or path.name == "submit.js":
             continue
         code = re.sub(r"(?s)/\*.*?\*/", "", path.read_text())
         lists = re.findall(r'PUT_COMMAND\(\w+, ("zkq", .*?)\);', code, re.S) + re.findall(
             r"\[('zkq', .*?)\](?!\w)", code
         )
         for listed in lists:
+            listed = re.sub(r"('--[\w-]+=)' \+ \w+", r"\1%s'", listed)
             words = [word.strip() for word in re.sub(r"\((?:[^()]|\([^()]*\))*\)", "", listed).split(",")]
             words = [word[1:-1] if re.fullmatch(STRING + "|'.*'", word) else VALUE for word in words]
             known = re.match("zkq (%s)( |$)" % names, " ".join(words))
