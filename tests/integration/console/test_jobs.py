@@ -133,6 +133,7 @@ class Jobs(unittest.TestCase):
             self.check_tries(cluster, run, page)
             self.assertEqual(page.run(CHECK_GRAPHS), [])
 
+    @stories.slow
     def test_give_up(self):
         with open_console(fail_a_part, "--allow-actions") as (cluster, run, page):
             page.sign_in(start_web(cluster, name="read-only").link)

@@ -57,6 +57,7 @@ class Console(unittest.TestCase):
             for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
                 page.visit(address, "that outlived the main process were killed")
 
+    @stories.slow
     def test_usage(self):
         """The view has the figures and the statements of zkq usage, and reads them again only on request."""
         with open_console(democlusters.start_empty) as (cluster, _, page):

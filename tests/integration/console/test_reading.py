@@ -33,6 +33,7 @@ def wait_until_visible(page, number):
 
 
 class Output(unittest.TestCase):
+    @stories.slow
     def test_long_output(self):
         self.check_output(60000)
 
@@ -124,6 +125,7 @@ class History(unittest.TestCase):
             page.visit("/task/" + task, "the history of its queue", "old.sh")
             self.assertNotIn("zkq retry", page.text())
 
+    @stories.slow
     def test_time_range(self):
         def wait_for_runs(runs):
             expected = [run.id for run in reversed(runs)]

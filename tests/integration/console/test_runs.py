@@ -76,6 +76,7 @@ class Grid(unittest.TestCase):
             page.click(".files a")
             page.wait(lambda: report.exists() and report.read_bytes() == b"2025-11-27\n", "the report is downloaded")
 
+    @stories.slow
     def test_backfill_from_another_time_zone(self):
         """At 00:30 in Auckland, it is still the previous day in UTC and in the browser. The clocks move on the 28th."""
         week = ["2025-09-%d" % day for day in range(24, 31)]

@@ -9,7 +9,7 @@ import unittest
 from console.pages import open_console
 from console.test_actions import FIND_BUTTON, items, press, start, status
 from console.test_pages import HOSTILE
-from harness import browser, usersfile
+from harness import browser, stories, usersfile
 from harness.browser import Browser, Keys
 from harness.democlusters import start_web, zkq
 from harness.stories import OPTIONS
@@ -223,6 +223,7 @@ class Submit(unittest.TestCase):
 
 
 class Users(usersfile.UsersCase):
+    @stories.slow
     def test_rights_and_audit(self):
         """The form offers only the queues that a user may change, and the audit file names the user."""
         browser.skip_unless_installed()
