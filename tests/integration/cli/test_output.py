@@ -3449,7 +3449,7 @@ def broken_output():
     expect("closed, nothing to print", run(["queue", "pause", "default"], redirect=">&-"), 0)
     script = '{ "$0" results --no-header - ; echo code $? >&2; } | head -1'
     for missing, first, code in (
-        (5, "default.1.zzzzzzzzzzzz,,unknown,,,,\n", 1),
+        (5, "default.1.zzzzzzzzzzzz,,unknown,,,,,\n", 1),
         (0, "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,,\n", 0),
     ):
         done = subprocess.run(

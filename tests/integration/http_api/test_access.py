@@ -131,7 +131,9 @@ class Access(unittest.TestCase):
             }
             self.assertEqual(
                 {method.partition(".")[2] for method in reading} - {"history", "overview"},
-                set("check doctor explain get list manifest output ping problems read select usage wait".split()),
+                set(
+                    "check doctor explain get list manifest measure output ping problems read select usage wait".split()
+                ),
             )
             web("POST", "/v1/cluster.doctor", {"dry_run": False}, **console)
             self.assertEqual(web.submit(TRUE, status=403, **console).code, "ReadOnly")

@@ -21,7 +21,9 @@ TASK = {"argv": ["true"], "hold": True}
 VALID = {
     "queue": "default",
     "name": "nightly",
+    "worker": "w1",
     "workers": ["w1"],
+    "attempt": 1,
     "tasks": [TASK],
     "task": TASK,
     "job": {"tasks": [TASK]},
