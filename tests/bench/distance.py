@@ -248,7 +248,7 @@ class Site:
     def count_start_round_trips(self):
         self.link.round_trip_s = START_DELAY_S
         self.run("$PYTHON start.py")
-        with open(self.top + "/work/seconds", encoding="ascii") as file:
+        with open(os.path.join(self.top, "work", "seconds"), encoding="ascii") as file:
             return math.floor(float(file.read()) / START_DELAY_S)
 
 
