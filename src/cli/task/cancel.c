@@ -106,7 +106,7 @@ cmd_cancel(int argc, char **argv)
 	/* The text output shows only the state of each result, so the details are needed only with --json. */
 	if (!signal_name)
 		put_bool(request, "brief", !settings.json);
-	return request_run(&command, argv, request);
+	return request_command_run(&command, argv, request);
 }
 
 const struct command command_cancel = {

@@ -55,7 +55,7 @@ cmd_dismiss(int argc, char **argv)
 		choice.states = FAILED_STATES;
 	if (argc == 0 && selector_has_filter() && !yes && !isatty(STDIN_FILENO))
 		return cli_usage("cannot ask for confirmation without a terminal: use --yes");
-	return request_run(&command, argv, json_object());
+	return request_command_run(&command, argv, json_object());
 }
 
 const struct command command_dismiss = {

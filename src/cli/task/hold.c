@@ -25,13 +25,13 @@ cmd_hold(int argc, char **argv)
 	json_t *request = json_object();
 
 	put_string(request, "reason", reason);
-	return request_run(&(struct request_command){ .method = "task.hold" }, argv, request);
+	return request_command_run(&(struct request_command){ .method = "task.hold" }, argv, request);
 }
 
 static int
 cmd_release(int argc, char **argv)
 {
-	return request_run(&(struct request_command){ .method = "task.release" }, argv, json_object());
+	return request_command_run(&(struct request_command){ .method = "task.release" }, argv, json_object());
 }
 
 const struct command command_hold = {

@@ -32,7 +32,7 @@ cmd_migrate(int argc, char **argv)
 	put_string(request, "to", to);
 	put_bool(request, "anywhere", anywhere);
 	put_bool(request, "wait", wait_for_it);
-	return request_run(&(struct request_command){ .method = "task.migrate" }, argv, request);
+	return request_command_run(&(struct request_command){ .method = "task.migrate" }, argv, request);
 }
 
 const struct command command_migrate = {

@@ -206,7 +206,7 @@ add_selector(const struct request_command *command, char **operands, json_t *req
 /* ---- the command ---- */
 
 int
-request_run(const struct request_command *command, char **operands, json_t *request)
+request_command_run(const struct request_command *command, char **operands, json_t *request)
 {
 	json_t *reply;
 	const int code = add_selector(command, operands, request);

@@ -24,7 +24,7 @@ struct request_command {
 };
 
 /* Adds the selector to the request, and calls the method. Takes ownership of request. Returns the exit code. */
-int request_run(const struct request_command *command, char **operands, json_t *request);
+int request_command_run(const struct request_command *command, char **operands, json_t *request);
 /* Prints the message, warning or error of an item, as far as --json and --quiet allow, and returns its exit code. */
 int request_report(const json_t *item);
 /* Prints "ID  TEXT" on standard output, unless --quiet or --json is given. */
