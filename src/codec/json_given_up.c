@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_given_up.c: see json_given_up.h.
+ * json_given_up.c: recognizes the members that a retry has given up; see json_given_up.h.
  */
 #include "codec/json_given_up.h"
 

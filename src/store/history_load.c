@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* history_load.c: see history_load.h. */
+/* history_load.c: reads a file of the history from the backend; see history_load.h. */
 #include "config.h"
 
 #include "store/history_load.h"

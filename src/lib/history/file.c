@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * file.c: see file.h.
+ * file.c: formats and parses the names of history files, and compresses their contents; see file.h.
  */
 #include "config.h"
 

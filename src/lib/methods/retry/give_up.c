@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * give_up.c: see give_up.h, and "Retries" in PROTOCOL.md.
+ * give_up.c: gives up the members that the parameter "skip" names; see give_up.h, and "Retries" in PROTOCOL.md.
  *
  * The daemons know nothing about given-up members. They run each as a no-op, which ends as done and returns no files.
  */
@@ -68,8 +68,10 @@ read_name(struct rebuild *rebuild, const json_t *names, const char *text)
 
 	if (why)
 		return call_fail(rebuild->call, ZKQ_EINVAL, "--skip=%.200s: %s", text, why);
+	if (!numbers)
+		numbers = ALL_NUMBERS;
 
-	EACH_NUMBER (number, numbers ? numbers : ALL_NUMBERS) {
+	EACH_NUMBER (number, numbers) {
 		if (!rebuild->states[number] && !rebuild->given_up[number])
 			continue;
 		rebuild->given_up[number] = GIVEN_UP_NOW;
