@@ -17,11 +17,12 @@ struct download_options {
 };
 
 /*
- * Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads.
- * For --apply, applied_id is the id of the task or job, and a result that cannot be read is an error. Otherwise it is
- * NULL, and such a result is left to download_result().
+ * Chooses among the versions of several members. Before the downloads, call it with the returned files of each member,
+ * and then call download_finish_merge(). applied_id is the id of the task or job for --apply, and otherwise NULL.
+ * Both functions return 0, or the exit code after printing a conflict.
  */
-int download_merge(const json_t *ended, const char *applied_id);
+int download_merge(const json_t *ended, const struct manifest *returned, const char *applied_id);
+int download_finish_merge(const char *applied_id);
 /* Returns the borrowed versions that download_merge() has chosen. */
 const struct manifest_merge *download_get_newest(void);
 int download_result(const json_t *ended, const struct download_options *options, json_t *names);

@@ -172,6 +172,12 @@ class Apply(unittest.TestCase):
         client.zkq("retry", "--wait", "--reread", "last")
         self.apply(client, {"a": "", "a.log": "a.log", "b.log": "new", "c.log": "c.log"})
 
+    def test_members_do_not_conflict_in_excluded_paths(self):
+        client = self.new_client()
+        script = "mkdir cache; printf {} | tee cache/last >{}.out"
+        client.submit("--wait", "--array=1-2", "--exclude=cache", "--return=.", "--shell", script)
+        self.apply(client, {"1.out": "1", "2.out": "2"})
+
     def test_newest_version_of_a_pipeline(self):
         client = self.new_client("data", "old")
         client.write(
