@@ -147,6 +147,24 @@ class GiveUp(unittest.TestCase):
         self.assertEqual((user.read("all.txt"), user.given_up()), ("1\n2\n3\n4\n5\n", []))
         self.assertNotIn("given_up", user.show())
 
+    def test_repair_does_not_process_other_files_twice(self):
+        user, zkq = self.user, self.zkq
+        originals = {"1": "100\n", "2": "damaged\n", "3": "100\n"}
+        for name, text in originals.items():
+            user.write(name, text)
+        script = "half=$(expr $(cat {}) / 2); echo $half >{}"
+        zkq("run", "-q", "--array=1-3", "--send={}", "--return={}", "--shell", script, code=2)
+        zkq("retry", "--follow", "--skip=[2]", "last")
+        user.write("2", "100\n")
+        for option, code in ("--follow", 125), ("--wait", 125), ("--dry-run", 1):
+            self.assertIn("a second time", zkq("retry", option, "--rerun-changed", "last", code=code).stderr)
+        self.assertEqual([user.read(name) for name in originals], ["50\n", "100\n", "50\n"])
+
+        for name in "1", "3":
+            user.write(name, originals[name])
+        zkq("retry", "--follow", "--rerun-changed", "last")
+        self.assertEqual([user.read(name) for name in originals], ["50\n"] * 3)
+
     def test_later_retries_leave_the_member_alone(self):
         user, zkq = self.user, self.zkq
         user.fail_pipeline(SUMS, 2, 4, "merge", "end")
