@@ -23,18 +23,20 @@
 
 struct prune {
 	struct zkq_call *call;
-	json_t *queues; /* for each queue, an array with the tokens of the given tasks */
+	json_t *queues; /* for each queue, an array with the complete ids of the given tasks */
 	json_t *jobs;   /* the ids of the given jobs, whose tries have yet to be added */
 	int error;
 };
 
 static int
-add_token(struct prune *prune, const struct task_id *id)
+add_id(struct prune *prune, const struct task_id *id)
 {
-	json_t *tokens = ensure_array(prune->queues, id->queue);
+	json_t *ids = ensure_array(prune->queues, id->queue);
+	char text[ID_MAX + 1];
 
-	add_string(tokens, id->token);
-	if (json_array_size(tokens) > TASKS_MAX)
+	id_write(id, text);
+	add_string(ids, text);
+	if (json_array_size(ids) > TASKS_MAX)
 		return call_fail(prune->call, ZKQ_EINVAL, "more than %d tasks; prune them in parts", TASKS_MAX);
 	return ZKQ_OK;
 }
@@ -58,7 +60,7 @@ add_task(void *context, json_t *task)
 	if (json_object_get(task, "job"))
 		add_string(prune->jobs, get_string(task, "id"));
 	else if (prune->error == ZKQ_OK)
-		prune->error = add_token(prune, &id);
+		prune->error = add_id(prune, &id);
 }
 
 /* Users see a job and its retries as one job, whose files are spread over all tries. */
@@ -80,7 +82,7 @@ add_tries(struct prune *prune, const char *name)
 		const struct job_info *job = &tries.jobs[i];
 
 		if (job->summary)
-			error = add_token(prune, &job->id);
+			error = add_id(prune, &job->id);
 		else
 			error = call_fail(prune->call, ZKQ_EINVAL,
 			    "%s: its retry %s has not ended; wait for it, or cancel it", name, job->name);
@@ -124,9 +126,34 @@ make_request(struct zkq_call *call, const char *queue, const json_t *params)
 	return request;
 }
 
-static int
-prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t unused_ms)
+/* Returns a new array with the tokens of an array of valid ids. */
+static json_t *
+list_tokens(const json_t *ids)
 {
+	json_t *tokens = json_array();
+	struct task_id id;
+
+	EACH_ITEM (text, ids)
+		if (id_parse(json_string_value(text), &id))
+			add_string(tokens, id.token);
+	return tokens;
+}
+
+/* Lists tasks in the reply, for the audit file of zkq-web. error is the outcome of the request to the store. */
+static void
+record_pruned(struct zkq_call *call, const json_t *ids, int error)
+{
+	/* After any other error, the store may have received the request. */
+	if (error == ZKQ_ENOAUTH || error == ZKQ_ENOQUEUE || error == ZKQ_ENOSTORE)
+		return;
+	EACH_ITEM (id, ids)
+		add_value(ensure_array(call->reply, "pruned"), json_pack("{sO}", "id", id));
+}
+
+static int
+prune_queue(struct zkq_call *call, const char *queue, const json_t *ids, int64_t unused_ms)
+{
+	json_auto_t *tokens = list_tokens(ids);
 	char text[128];
 	/* The time distinguishes this request from an earlier one with the same parameters. */
 	json_auto_t *params = json_pack("{sI sI sO sb}", "at", (json_int_t)link_wall_ms(), "unused",
@@ -166,7 +193,7 @@ prune_now(struct zkq_call *call, const json_t *request)
 	json_auto_t *jobs = json_array();
 	struct prune prune = { .call = call, .queues = queues, .jobs = jobs };
 	const char *queue;
-	json_t *tokens;
+	json_t *ids;
 	int error;
 
 	/* A prune changes only the store, so it can accept a task whose result has left ZooKeeper. */
@@ -186,16 +213,19 @@ prune_now(struct zkq_call *call, const json_t *request)
 	/* The store spares the newest files, so wait until all that exist now are old enough. */
 	if (error == ZKQ_OK && (has_ids || unused_ms < PRUNE_SPARED_S * 1000))
 		error = call_sleep(call, (PRUNE_SPARED_S + 1) * 1000);
-	json_object_foreach (queues, queue, tokens)
-		if (error == ZKQ_OK)
-			error = prune_queue(call, queue, tokens, unused_ms);
+	json_object_foreach (queues, queue, ids) {
+		if (error != ZKQ_OK)
+			break;
+		error = prune_queue(call, queue, ids, unused_ms);
+		record_pruned(call, ids, error);
+	}
 	return error;
 }
 
 static int
-defer_in_queue(struct zkq_call *call, const char *queue, json_t *tokens)
+defer_in_queue(struct zkq_call *call, const char *queue, const json_t *ids)
 {
-	json_auto_t *params = json_pack("{sb sO}", "deferred", true, "tasks", tokens);
+	json_auto_t *params = json_pack("{sb so}", "deferred", true, "tasks", list_tokens(ids));
 	struct store_request request = make_request(call, queue, params);
 	struct store_client client;
 
@@ -214,7 +244,7 @@ prune_later(struct zkq_call *call, const json_t *request)
 	json_auto_t *queues = json_object();
 	const char *queue;
 	struct task_id id;
-	json_t *tokens;
+	json_t *ids;
 
 	if (!json_object_get(request, "ids") || get_string(request, "queue") || get_bool(request, "dry_run"))
 		return call_fail(call, ZKQ_EREQUEST,
@@ -225,11 +255,12 @@ prune_later(struct zkq_call *call, const json_t *request)
 		if (!id_parse(json_string_value(text), &id))
 			return call_fail(call, ZKQ_EINVAL, "%s: not the complete id of a task",
 			    json_string_value(text));
-		add_string(ensure_array(queues, id.queue), id.token);
+		json_array_append(ensure_array(queues, id.queue), text);
 	}
-	json_object_foreach (queues, queue, tokens) {
-		const int error = defer_in_queue(call, queue, tokens);
+	json_object_foreach (queues, queue, ids) {
+		const int error = defer_in_queue(call, queue, ids);
 
+		record_pruned(call, ids, error);
 		if (error != ZKQ_OK)
 			return error;
 	}
@@ -239,9 +270,11 @@ prune_later(struct zkq_call *call, const json_t *request)
 static int
 run_prune(struct zkq_call *call, const json_t *request)
 {
-	if (get_bool(request, "deferred"))
-		return prune_later(call, request);
-	return prune_now(call, request);
+	const int error = get_bool(request, "deferred") ? prune_later(call, request) : prune_now(call, request);
+
+	if (error != ZKQ_OK && json_object_get(call->reply, "pruned"))
+		json_object_set(call->error, "pruned", json_object_get(call->reply, "pruned"));
+	return error;
 }
 
 const struct method method_store_prune = {
