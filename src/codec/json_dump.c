@@ -120,6 +120,7 @@ dump_decode(struct arena *arena, const char *line, size_t len, struct dump *dump
 		if (format) {
 			dump->kind = DUMP_HEAD;
 			dump->root = read_string(&reader, "root");
+			dump->at_wall_ms = read_time(&reader, "at");
 		} else if (read_field(&reader, "end")) {
 			dump->kind = DUMP_END;
 			dump->count = read_int(&reader, "end", 0, INT64_MAX, 0);

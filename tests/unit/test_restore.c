@@ -55,7 +55,7 @@ static void
 make(void)
 {
 	restore_free(&restore);
-	ck_assert(restore_make(&restore, znodes, count, "me", 1700000000000));
+	ck_assert(restore_make(&restore, znodes, count, 0, "me", 1700000000000));
 	for (int i = 1; i < restore.count; i++) {
 		ck_assert_int_le(restore.list[i - 1].turn, restore.list[i].turn);
 		ck_assert_str_ne(restore.list[i - 1].path, restore.list[i].path);
@@ -352,9 +352,9 @@ START_TEST(no_root)
 	restore_free(&restore);
 	znodes[0].data = "{\"v\":1,\"format\":0,\"cluster\":\"0123456789abcdef\"}";
 	znodes[0].len = strlen(znodes[0].data);
-	ck_assert(!restore_make(&restore, znodes, count, "me", 0));
+	ck_assert(!restore_make(&restore, znodes, count, 0, "me", 0));
 	restore_free(&restore);
-	ck_assert(!restore_make(&restore, znodes + 1, count - 1, "me", 0));
+	ck_assert(!restore_make(&restore, znodes + 1, count - 1, 0, "me", 0));
 }
 END_TEST
 

@@ -58,34 +58,6 @@ archive_of(const struct queue *queue)
 /* ---- the note of the gaps ---- */
 
 static void
-extend_gap(struct history_gap *gap, struct history_gap other)
-{
-	gap->from_ms = MIN(gap->from_ms, other.from_ms);
-	gap->until_ms = MAX(gap->until_ms, other.until_ms);
-	gap->lost |= other.lost;
-}
-
-/* A full note joins its two oldest gaps, so it may claim that too much is missing, but never too little. */
-static void
-insert_gap(struct archive *archive, struct history_gap gap)
-{
-	struct history_gap *gaps = archive->gaps;
-
-	for (int i = 0; i < archive->gap_count; i++) {
-		if (gaps[i].lost == gap.lost && gap.from_ms <= gaps[i].until_ms && gaps[i].from_ms <= gap.until_ms) {
-			extend_gap(&gaps[i], gap);
-			return;
-		}
-	}
-	if (archive->gap_count == HISTORY_GAPS_MAX) {
-		extend_gap(&gaps[1], gaps[0]);
-		archive->gap_count--;
-		memmove(gaps, gaps + 1, (size_t)archive->gap_count * sizeof *gaps);
-	}
-	gaps[archive->gap_count++] = gap;
-}
-
-static void
 write_note(struct dispatcher *d, struct txn *txn, const struct archive *archive)
 {
 	struct history_gap *gaps = arena_alloc(&d->plan->arena, sizeof archive->gaps);
@@ -118,7 +90,7 @@ archive_add_gap(struct dispatcher *d, struct txn *txn, const struct result_set *
 	if (set->state == SET_COMPLETE && set->stat.version > 0)
 		gap.until_ms = set->stat.mtime_ms;
 	gap.lost = archive->mode == ARCHIVE_RECORDING || (queue->keep_history_ms && d->rules.repair_tree.store_down);
-	insert_gap(archive, gap);
+	history_gap_insert(archive->gaps, &archive->gap_count, gap);
 	if (gap.lost)
 		queue->rules->archive.lost_ms = clock_now(d->tree);
 	write_note(d, txn, archive);
@@ -190,7 +162,8 @@ archive_update(struct dispatcher *d, struct queue *queue, const struct znode_sta
 
 	/* Without a note, nothing is known about the results that have been removed so far. */
 	if (archive->mode == ARCHIVE_UNUSED && !archive->has_note && done->length > 0)
-		insert_gap(archive, (struct history_gap){ .until_ms = done->mtime_ms });
+		history_gap_insert(archive->gaps, &archive->gap_count,
+		    (struct history_gap){ .until_ms = done->mtime_ms });
 	archive->mode = queue->keep_history_ms && archive->has_recorder ? ARCHIVE_RECORDING : ARCHIVE_STOPPED;
 	if (zxid != archive->archived_zxid || archive->mode != ARCHIVE_RECORDING)
 		archive->wait = WAIT_NONE;

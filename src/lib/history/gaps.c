@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * gaps.c: combines the leader's note of removed results with the store's note of deleted records.
+ * gaps.c: combines the leader's note of removed results, the store's note of deleted records, and the last restore.
  */
 #include "config.h"
 
@@ -36,11 +36,12 @@ compare_periods(const void *a, const void *b)
 int
 history_read_gaps(struct zkq_call *call, const char *queue, const struct missing_period **periods, int *count)
 {
+	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
 	const struct zk_reply *settings = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
 	const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, queue), REC_BYTES);
 	const struct zk_reply *note = call_get(call, node_of_queue(NODE_CURSORS, queue), REC_GAPS);
 	const struct zk_reply *store = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_STORE);
-	struct missing_period *list = arena_alloc(&call->arena, (HISTORY_GAPS_MAX + 1) * sizeof *list);
+	struct missing_period *list = arena_alloc(&call->arena, (HISTORY_GAPS_MAX + 2) * sizeof *list);
 	const int error = call_await_optional(call, done);
 
 	*periods = list;
@@ -64,6 +65,9 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 	}
 	if (has_record(store) && store->record.store.history_since_ms)
 		list[(*count)++] = (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED };
+	/* A restore takes the results that the store has not yet recorded, and the age of its copy is unknown. */
+	if (has_record(root) && root->record.root.restored_ms > settings->stat.ctime_ms)
+		list[(*count)++] = (struct missing_period){ 0, root->record.root.restored_ms, MISSING_LOST };
 	qsort(list, (size_t)*count, sizeof *list, compare_periods);
 	return ZKQ_OK;
 }

@@ -11,7 +11,7 @@ struct missing_period {
 	int64_t from_ms, until_ms; /* inclusive, in milliseconds since 1970; from_ms is 0 if the start is unknown */
 	enum missing_cause {
 		MISSING_UNRECORDED, /* the queue had no history then or has none now, or no store was recording it */
-		MISSING_LOST,       /* results were removed while the store was down or behind: HistoryIncomplete */
+		MISSING_LOST,       /* the store was down or behind, or the tree was restored or imported */
 		MISSING_DELETED,    /* the records have expired, or were lost with the files of the store */
 	} cause;
 };
@@ -21,6 +21,7 @@ const char *missing_cause_word(enum missing_cause cause);
 /*
  * Sets *periods to an array of *count periods in call->arena, sorted by their start. They may overlap, and may be
  * longer than necessary. A queue that has never lost a result has none, even without a history. Losses under a leader
- * of version 1.0 can be missing. Returns ZKQ_ENOQUEUE, ZKQ_ENOAUTH, or an error of call_await().
+ * of version 1.0, and in a restore that no daemon has noticed, can be missing. Returns ZKQ_ENOQUEUE, ZKQ_ENOAUTH, or an
+ * error of call_await().
  */
 int history_read_gaps(struct zkq_call *call, const char *queue, const struct missing_period **periods, int *count);

@@ -43,6 +43,7 @@ struct import {
 	int count, room;
 	bool ended;
 	const char *source_root; /* NULL = the export does not name it */
+	int64_t exported_ms;     /* 0 = the export does not state its time */
 	const char *hash;        /* the hash of the export's lines */
 	struct restore restore;
 	/* Writing: */
@@ -74,8 +75,10 @@ take_line(struct import *import, const char *line, size_t len, bool first)
 		    (long long)dump.count, import->count);
 
 	import->ended = dump.kind == DUMP_END;
-	if (dump.kind == DUMP_HEAD)
+	if (dump.kind == DUMP_HEAD) {
 		import->source_root = dump.root;
+		import->exported_ms = dump.at_wall_ms;
+	}
 	if (dump.kind == DUMP_ZNODE)
 		*(struct dump *)array_add(&import->znodes, &import->count, &import->room, sizeof dump) = dump;
 	return NULL;
@@ -136,7 +139,8 @@ plan_import(struct import *import)
 		}
 	}
 
-	if (restore_make(&import->restore, import->znodes, import->count, call->by, link_wall_ms()))
+	if (restore_make(&import->restore, import->znodes, import->count, import->exported_ms, call->by,
+		link_wall_ms()))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
 	    "the export is of an incomplete tree: its root is unreadable, or an import had not finished");

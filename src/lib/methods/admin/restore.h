@@ -63,6 +63,7 @@ struct restore {
 	struct node *nodes; /* znode_count elements; NODE_FOREIGN = a foreign znode */
 	struct refs refs;
 	int znode_count;
+	int64_t exported_ms;
 	struct restored_request *requests;
 	int request_count, request_room;
 	const char *by;
@@ -70,8 +71,9 @@ struct restore {
 };
 
 /*
- * Plans the import of an export, whose znodes must live as long as restore. Returns false if the exported tree was not
- * complete. Call restore_free() in any case.
+ * Plans the import of an export, whose znodes must live as long as restore. exported_ms is the time of the export, or 0
+ * if that is unknown. Returns false if the exported tree was not complete. Call restore_free() in any case.
  */
-bool restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms);
+bool restore_make(struct restore *restore, const struct dump *znodes, int count, int64_t exported_ms, const char *by,
+    int64_t wall_ms);
 void restore_free(struct restore *restore);
