@@ -16,11 +16,14 @@
 static void
 on_member(void *members, json_t *member)
 {
-	if (has_string(member, "state", "done") && get_count(member, "files_bytes") > 0)
+	const bool writes_back = has_string(member, "state", "done") && get_count(member, "files_bytes") > 0 &&
+	    !get_bool(json_object_get(member, "return_spec"), "intermediate");
+
+	if (writes_back || json_object_get(member, "error"))
 		json_array_append(members, member);
 }
 
-/* Appends the successful members that have returned files, of all tries of a job, to an array. */
+/* Appends the members of all tries of a job that write files back, or that cannot be read, to an array. */
 static int
 list_members(const char *id, json_t *members)
 {
@@ -58,21 +61,30 @@ load_sent_files(const json_t *item, struct manifest *all)
 	return code;
 }
 
-/* Returns whether a returned entry changes a sent file, of which the retry would not send the original version. */
+/* Returns whether the retry would send another version of a path than the one that a member has changed or created. */
 static bool
 is_processed(const struct manifest_entry *entry, const struct manifest *sent)
 {
-	if (!history_has_base(entry) || history_is_rewrite(entry) || manifest_is_bytecode(entry))
-		return false;
-
 	const struct manifest_entry *version = manifest_find(sent, entry->path);
 
-	return !version || !history_is_based_on(entry, version);
+	if (entry->type == ENTRY_DELETED && !version)
+		return history_has_base(entry);
+	if (!version || !entry->history || history_is_rewrite(entry) || !manifest_may_hold_data(version))
+		return false;
+	return !history_is_based_on(entry, version);
 }
 
 static int
 check_member(const char *id, const json_t *member, const struct manifest *sent)
 {
+	const json_t *error = json_object_get(member, "error");
+
+	if (error)
+		return cli_fail(EXIT_NO, "Changed", id, true,
+		    "%s: not retried: %s, so it is unknown whether --rerun-changed would process a file a second time; "
+		    "submit the work that was given up as a new job",
+		    id, get_string_or(error, "message", "a result cannot be read"));
+
 	struct manifest returned = { 0 };
 	int code = fetch_returned(member, &returned, false);
 
@@ -93,12 +105,13 @@ processed_inputs_check(const json_t *item)
 	const char *id = get_string_or(item, "id", "");
 	json_auto_t *members = json_array();
 	struct manifest sent = { 0 };
-	int code = list_members(id, members);
+	int code = load_sent_files(item, &sent);
 
-	if (code == 0)
-		code = load_sent_files(item, &sent);
+	if (code == 0 && sent.count > 0)
+		code = list_members(id, members);
 	EACH_ITEM (member, members)
-		fetch_announce(member, FETCH_MANIFEST);
+		if (!json_object_get(member, "error"))
+			fetch_announce(member, FETCH_MANIFEST);
 	EACH_ITEM (member, members)
 		if (code == 0)
 			code = check_member(id, member, &sent);

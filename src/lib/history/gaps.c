@@ -65,7 +65,7 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 	}
 	if (has_record(store) && store->record.store.history_since_ms)
 		list[(*count)++] = (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED };
-	/* A restore takes the results that the store has not yet recorded, and the age of its copy is unknown. */
+	/* A restore loses the results that the store has not yet recorded, and the age of its copy is unknown. */
 	if (has_record(root) && root->record.root.restored_ms > settings->stat.ctime_ms)
 		list[(*count)++] = (struct missing_period){ 0, root->record.root.restored_ms, MISSING_LOST };
 	qsort(list, (size_t)*count, sizeof *list, compare_periods);

@@ -165,6 +165,22 @@ class GiveUp(unittest.TestCase):
         zkq("retry", "--follow", "--rerun-changed", "last")
         self.assertEqual([user.read(name) for name in originals], ["50\n"] * 3)
 
+    def test_repair_does_not_send_the_output_of_the_job(self):
+        user, zkq = self.user, self.zkq
+        user.write("bad", "")
+        user.write(
+            "p.yaml",
+            "stages:\n  a: {array: 1-2, shell: 'test {} = 1 -o ! -e %s; echo {} >row{}', return: 'row{}'}\n"
+            "  b: {receive: a, send: ., shell: 'cat row? >>ledger', return: ledger}\n" % user.path("bad"),
+        )
+        zkq("run", "-q", "p.yaml", code=1)
+        zkq("retry", "--follow", "--skip=a", "last")
+        os.remove(user.path("bad"))
+        self.assertIn("changed ledger", zkq("retry", "--follow", "--rerun-changed", "last", code=125).stderr)
+        os.remove(user.path("ledger"))
+        zkq("retry", "--follow", "--rerun-changed", "last")
+        self.assertEqual(user.read("ledger"), "1\n2\n")
+
     def test_later_retries_leave_the_member_alone(self):
         user, zkq = self.user, self.zkq
         user.fail_pipeline(SUMS, 2, 4, "merge", "end")
