@@ -343,8 +343,12 @@ class Round:
                 for one in patterns
             ):
                 return True
+        # "in/*" passes on the files of the directory, so the last stage lacks the directory itself if it is empty.
+        has_directory = self.case["passed"] != ["in/*"] or self.case["report_send"] == "."
         return self.form == "pipeline" and any(
-            one.startswith("in/") and not any(matches(name, [one]) for name in self.after) for one in self.patterns
+            (one.startswith("in/") or one == "in" and not has_directory)
+            and not any(matches(name, [one]) for name in self.after)
+            for one in self.patterns
         )
 
     # ---- the comparison ----
