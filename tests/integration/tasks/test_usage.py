@@ -155,7 +155,8 @@ class Usage(unittest.TestCase):
         """Floods the default queue until retention has removed the results of the tasks. Calls check() meanwhile."""
 
         def is_displaced():
-            cluster.submit_many([{"noop": True}] * 400)
+            # The queue refuses tasks while the leader is making room.
+            self.assertIn(cluster.zkq("submit", "--stream=-", text='{"noop":true}\n' * 400).returncode, (0, 75))
             cluster.wait(lambda: check() or not cluster.live(), 120, "the flood has ended")
             return not any(cluster.client.exists(cluster.result_path(task)) for task in tasks)
 
