@@ -92,8 +92,8 @@ check_member(const char *id, const json_t *member, const struct manifest *sent)
 		if (code == 0 && is_processed(entry, sent))
 			code = cli_fail(EXIT_NO, "Changed", id, true,
 			    "%s: not retried: %s has already changed %s, and --rerun-changed could process that file a "
-			    "second time; submit the work that was given up as a new job, or restore the original files "
-			    "first",
+			    "second time; submit the work that was given up as a new job, or restore the original "
+			    "files first",
 			    id, TASK_ID(member), entry->path);
 	manifest_free(&returned);
 	return code;
