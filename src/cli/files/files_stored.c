@@ -113,6 +113,29 @@ files_load_sent(const char *queue, const json_t *task, struct manifest *manifest
 	return FILES_INVALID;
 }
 
+static int
+add_sent_files(const char *queue, const json_t *task, struct manifest *manifest)
+{
+	struct manifest sent = { 0 };
+	const int code = files_load_sent(queue, task, &sent);
+
+	if (sent.count > 0)
+		manifest_overlay(manifest, &sent);
+	manifest_free(&sent);
+	return code == FILES_INVALID ? EXIT_NO : code;
+}
+
+int
+files_load_job(const char *queue, const json_t *job, struct manifest *manifest)
+{
+	int code = add_sent_files(queue, json_object_get(job, "shared"), manifest);
+
+	EACH_ITEM (stage, json_object_get(job, "definition"))
+		if (code == 0)
+			code = add_sent_files(queue, json_object_get(stage, "task"), manifest);
+	return code;
+}
+
 int
 files_read_digest(const char *queue, const json_t *files, json_t *task)
 {

@@ -21,6 +21,8 @@ int files_extract(const char *queue, const json_t *task, int directory_fd, const
  * caller frees. Returns FILES_INVALID after a message if it is invalid.
  */
 int files_load_sent(const char *queue, const json_t *task, struct manifest *manifest);
+/* Reads the files that a job sends to any of its stages into an empty manifest, which the caller frees. */
+int files_load_job(const char *queue, const json_t *job, struct manifest *manifest);
 /*
  * Reads the sent files of an existing task without unpacking them. Sets "files_digest" in task, and collects their
  * checksums for files_take_checksums(). Returns FILES_INVALID after a message if an archive is invalid.

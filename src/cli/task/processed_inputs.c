@@ -35,32 +35,6 @@ list_members(const char *id, json_t *members)
 	return 0;
 }
 
-static int
-add_sent_files(struct manifest *all, const char *queue, const json_t *task)
-{
-	struct manifest sent = { 0 };
-	const int code = files_load_sent(queue, task, &sent);
-
-	if (sent.count > 0)
-		manifest_overlay(all, &sent);
-	manifest_free(&sent);
-	return code == FILES_INVALID ? EXIT_NO : code;
-}
-
-/* Loads the files that the job of an item sends to any of its stages into an empty manifest. */
-static int
-load_sent_files(const json_t *item, struct manifest *all)
-{
-	const json_t *job = json_object_get(item, "job");
-	const char *queue = get_string(item, "queue");
-	int code = add_sent_files(all, queue, json_object_get(job, "shared"));
-
-	EACH_ITEM (stage, json_object_get(job, "definition"))
-		if (code == 0)
-			code = add_sent_files(all, queue, json_object_get(stage, "task"));
-	return code;
-}
-
 /* Returns whether the retry would send another version of a path than the one that a member has changed or created. */
 static bool
 is_processed(const struct manifest_entry *entry, const struct manifest *sent)
@@ -105,7 +79,7 @@ processed_inputs_check(const json_t *item)
 	const char *id = get_string_or(item, "id", "");
 	json_auto_t *members = json_array();
 	struct manifest sent = { 0 };
-	int code = load_sent_files(item, &sent);
+	int code = files_load_job(get_string(item, "queue"), json_object_get(item, "job"), &sent);
 
 	if (code == 0 && sent.count > 0)
 		code = list_members(id, members);
