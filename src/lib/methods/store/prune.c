@@ -237,7 +237,21 @@ defer_in_queue(struct zkq_call *call, const char *queue, const json_t *ids)
 	return ZKQ_OK;
 }
 
-/* Reads no tasks and waits for no scan, because an executor calls this after each batch. */
+static void
+on_result(void *queues, const struct zk_reply *reply)
+{
+	const struct task_id id = task_id_of(reply->node.queue, reply->node.seg, reply->node.task.token);
+	char text[ID_MAX + 1];
+
+	id_write(&id, text);
+	if (reply->rc == RC_OK)
+		add_string(ensure_array(queues, id.queue), text);
+}
+
+/*
+ * Waits for no scan, because an executor calls this after each batch. An id without a result is left out: the store
+ * compares only tokens and their prefixes, so an invented id could delete files of a task that "pruned" does not name.
+ */
 static int
 prune_later(struct zkq_call *call, const json_t *request)
 {
@@ -255,16 +269,19 @@ prune_later(struct zkq_call *call, const json_t *request)
 		if (!id_parse(json_string_value(text), &id))
 			return call_fail(call, ZKQ_EINVAL, "%s: not the complete id of a task",
 			    json_string_value(text));
-		json_array_append(ensure_array(queues, id.queue), text);
+		ensure_array(queues, id.queue);
+		plan_exists(&call->plan, 0, 0, node_result(&id), false);
 	}
-	json_object_foreach (queues, queue, ids) {
-		const int error = defer_in_queue(call, queue, ids);
 
-		record_pruned(call, ids, error);
+	int error = call_read(call, on_result, queues);
+
+	json_object_foreach (queues, queue, ids) {
 		if (error != ZKQ_OK)
-			return error;
+			break;
+		error = defer_in_queue(call, queue, ids);
+		record_pruned(call, ids, error);
 	}
-	return ZKQ_OK;
+	return error;
 }
 
 static int
