@@ -293,6 +293,21 @@ class Round:
         self.zkq(*words, "--wait")
         return self.zkq("get", "--apply", "last")
 
+    def repair_given_up(self, failure):
+        """Corrects the member that was given up, and runs it after all. The reference again covers all items."""
+        self.items.insert(failure["item"], "in/%d.csv" % failure["item"])
+        self.set_broken(failure, False)
+        files = read_files(self.local)
+        done = self.zkq("retry", "--rerun-changed", "--follow", "last")
+        has_lost_item = any(item not in files and "cannot read " + item in done.stderr for item in self.items)
+        if "could process that file a second time" not in done.stderr and not has_lost_item:
+            self.trial.note("a given-up member runs after all")
+            self.check_end(done)
+        elif done.returncode == 0 or read_files(self.local) != files:
+            raise Wrong("a refused retry has succeeded or has changed files")
+        else:
+            self.trial.refused("the other members have already changed or removed a sent file")
+
     # ---- the reference ----
 
     def run_locally(self):
@@ -438,8 +453,11 @@ class Round:
             self.trial.note("failure of the " + failure["cause"])
             self.check_failure(done, follows[number])
             if self.case["gives_up"] and self.form == "array" and len(self.failures) == 1:
-                self.check_end(self.give_up(failure))
-                return False  # the next round would meet the same failure
+                done = self.give_up(failure)
+                self.check_end(done)
+                if done.returncode == 0:
+                    self.repair_given_up(failure)
+                return False  # after a refusal, the next round would start from unfinished work
             done = self.retry(done, failure, follows[number + 1])
         self.check_end(done)
         return done.returncode == 0
