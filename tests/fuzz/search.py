@@ -26,6 +26,7 @@ TARGETS = {
     "crontab": (600, "times"),
     "dump": (500, "json"),
     "duration": (64, "duration"),
+    "history": (2000, "json"),
     "http": (1000, "http"),
     "json": (500, "json"),
     "message": (700, "json"),
