@@ -90,6 +90,7 @@ struct itask {
 	struct itask *next_member;
 	uint32_t number;
 	bool final;
+	bool has_after;                /* it has had the condition after, as a member that a retry leaves out does */
 	char needs[2][NAME_MAX_BYTES]; /* the numbers in its conditions needs and needs-any */
 	enum task_state end;           /* in its first result; STATE_WAITING = it has none */
 	bool unneeded;                 /* that result has the reason NothingToDo */
@@ -1287,6 +1288,8 @@ job_condition_changed(struct invariant *invariant, const struct node *node, bool
 		    "%s", condition->text);
 	else if (condition->kind == CONDITION_FINAL)
 		task_touch(invariant, node)->final = true;
+	else if (condition->kind == CONDITION_AFTER)
+		task_touch(invariant, node)->has_after = true;
 	else if (condition->kind == CONDITION_MAX_RUNNING)
 		job_of(invariant, node->task.token)->max_running = create ? atoi(condition->text) : 0;
 	else if (condition->kind == CONDITION_MAX_FAILS)
@@ -1300,6 +1303,7 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 	struct arena arena = { 0 };
 	int counts[STATES] = { 0 };
 	int unneeded = 0;
+	int left_out = 0;
 	struct record record;
 	const char *why;
 
@@ -1316,6 +1320,7 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 		for (const struct itask *member = task->job->members; member; member = member->next_member) {
 			counts[member->end]++;
 			unneeded += member->unneeded;
+			left_out += member->has_after && member->end == STATE_SKIPPED && !member->unneeded;
 			if (told && member->end > STATE_DONE &&
 			    !has_number(told->members[member->end] ? told->members[member->end] : "", member->number))
 				invariant_break(invariant, "the result of job %s omits %s", task->key, member->key);
@@ -1325,7 +1330,8 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 		    (task->end == STATE_FAILED && counts[STATE_DONE] + unneeded == told->size) ||
 		    task->unneeded != (task->end == STATE_DONE && unneeded > 0) || find_job_record(invariant, task))
 			invariant_break(invariant, "the result of job %s is not true: %s", task->key, blob->data);
-		if (unneeded && task->end != STATE_DONE && task->end != STATE_CANCELLED && !count_failures(task->job))
+		if (unneeded && task->end != STATE_DONE && task->end != STATE_CANCELLED && !count_failures(task->job) &&
+		    !left_out)
 			invariant_break(invariant, "job %s had nothing to do, and is not done: %s", task->key,
 			    blob->data);
 	}
