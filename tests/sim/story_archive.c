@@ -279,7 +279,7 @@ check_queue_runs(void)
 START_TEST(flood_waits_for_a_slow_store)
 {
 	begin(_i, true, HISTORY);
-	store.delay_ms = 6000;
+	store.delay_ms = 12000; /* the flood fills the budget in 11 seconds */
 	flood(40, _i % 2);
 	ck_assert_int_gt(seen.removed, 0);
 	ck_assert_int_gt(seen.paused_seconds, 0);
