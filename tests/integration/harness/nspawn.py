@@ -81,6 +81,7 @@ class Machine:
                     "-q",
                     "--register=no",
                     "--keep-unit",
+                    "--timezone=off",  # the host's zone would be mounted where the package tzdata must create a link
                     self.isolation,
                     "-D",
                     self.root,
