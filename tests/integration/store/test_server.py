@@ -225,6 +225,7 @@ class Server(unittest.TestCase):
             return {record["address"].partition(":")[0] for record in records if record}
 
         with concurrent.futures.ThreadPoolExecutor(1) as inside, Cluster() as cluster:
+            cluster.objects = backends.Directory(cluster.folder + "/own")  # the inner network cannot reach a bucket
             cluster.dispatcher("d1")
             cluster.ready(0)
             host, port, chroot = re.fullmatch(r"(.*):(\d+)(.*)", cluster.ensemble.connect_string).groups()
