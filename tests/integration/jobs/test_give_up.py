@@ -165,6 +165,25 @@ class GiveUp(unittest.TestCase):
         zkq("retry", "--follow", "--rerun-changed", "last")
         self.assertEqual([user.read(name) for name in originals], ["50\n"] * 3)
 
+    def test_repair_needs_the_results_of_the_other_members(self):
+        """Only its result shows that member 1 has changed its input."""
+        user, zkq, cluster = self.user, self.zkq, self.cluster
+        user.write("1", "100\n")
+        user.write("2", "damaged\n")
+        script = "half=$(expr $(cat {}) / 2); echo $half >{}"
+        zkq("run", "-q", "--array=1-2", "--send={}", "--return={}", "--shell", script, code=2)
+        result = cluster.result_path(user.show("last[1]")["id"])
+        zkq("retry", "--follow", "--skip=[2]", "last")
+        user.write("2", "100\n")
+
+        # Retention writes to a segment twice before it removes results from it.
+        segment = os.path.dirname(result)
+        for _ in range(2):
+            cluster.client.set(segment, cluster.client.get(segment)[0] or b"")
+        cluster.client.delete(result)
+        self.assertIn("it is unknown whether", zkq("retry", "--follow", "--rerun-changed", "last", code=125).stderr)
+        self.assertEqual((user.read("1"), user.read("2")), ("50\n", "100\n"))
+
     def test_repair_does_not_send_the_output_of_the_job(self):
         user, zkq = self.user, self.zkq
         user.write("bad", "")
