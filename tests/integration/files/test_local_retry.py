@@ -299,8 +299,11 @@ class Round:
         self.set_broken(failure, False)
         files = read_files(self.local)
         done = self.zkq("retry", "--rerun-changed", "--follow", "last")
+        # A refusal is justified only if it names a file that the first write-back has really changed or removed.
+        changed = {name for name, _ in files.items() ^ read_files(self.original).items()}
+        has_changed_file = any("has already changed %s," % name in done.stderr for name in changed)
         has_lost_item = any(item not in files and "cannot read " + item in done.stderr for item in self.items)
-        if "could process that file a second time" not in done.stderr and not has_lost_item:
+        if not has_changed_file and not has_lost_item:
             self.trial.note("a given-up member runs after all")
             self.check_end(done)
         elif done.returncode == 0 or read_files(self.local) != files:
