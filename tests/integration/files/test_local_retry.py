@@ -322,7 +322,8 @@ class Round:
             os.utime(path, (0, 0))
         # A task cannot append to a file that it was not sent, so its own file replaces that one (rule 5).
         if self.case["removal"] == "collect" and self.send != ".":
-            shutil.rmtree(copy / "done", ignore_errors=True)
+            for item in self.items:
+                (copy / "done" / os.path.basename(item)).unlink(missing_ok=True)
         subprocess.run(["./work.sh", *self.items], cwd=copy, check=True, env=self.trial.cluster.environment)
         if self.form == "pipeline":
             subprocess.run(["./report.sh"], cwd=copy, check=True, env=self.trial.cluster.environment)
