@@ -728,6 +728,21 @@ stages:
             client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
 
+    def test_old_output_does_not_take_the_place_of_a_refused_one(self):
+        """Member 2 returns all of out, including the old version of the file that member 1 has written."""
+        client = self.new_client("out/1", "out/up-to-date", "source")
+        fixed = client.directory + ".fixed"
+        script = "echo new >out/{}; test {} = 1 || test -e " + fixed
+        client.zkq("run", "--array=1-2", "--send=.", "--return=out", "--shell", script, code=1)
+        client.write("source", "corrected")
+        client.zkq("retry", "--follow", "--reread", "--keep-results", "last", code=1)
+
+        pathlib.Path(fixed).touch()
+        shutil.rmtree(client.path("out"))
+        done = client.zkq("retry", "--follow", "last", code=125)
+        self.assertIn("out/1 was changed both here and by the task", done.stderr)
+        self.assertEqual(read_files(client.path("out")), {"2": "new\n", "up-to-date": "out/up-to-date"})
+
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
         client.zkq(
