@@ -169,6 +169,10 @@ def has_data(entry):
     return bool(entry and entry.type == "file" and entry.value)
 
 
+def is_read_only(directory):
+    return bool(directory and directory.type == "directory" and not directory.mode & stat.S_IWUSR)
+
+
 def find_changes(before, after):
     return {name: after.get(name) for name in {*before, *after} if not is_same(before.get(name), after.get(name))}
 
@@ -419,12 +423,22 @@ class Step:
                 and any(one != name and is_below(one, name) and one not in sent for one in self.edited)
             ):
                 return "a replaced directory has files that were not sent"
-            # The copy lacks such a directory, so the command has created a writable one there.
-            parent = None if os.path.dirname(name) in sent else self.edited.get(os.path.dirname(name))
-            is_read_only = self.is_nobody and parent and parent.type == "directory" and not parent.mode & 0o200
-            if is_read_only and entry and name not in self.edited:
-                return "the user may not create a file in a directory that was not sent"
+        if self.find_locked(sent, changes):
+            return "a local directory is read-only, and the member's copy was not"
         return None
+
+    def find_locked(self, sent, changes):
+        """Returns the changes that must be refused because a local directory is not writable. The member has met no
+        such obstacle if the directory was not sent, or if the user has made it read-only since."""
+        locked = []
+        for name, entry in changes.items():
+            parent, old = os.path.dirname(name), self.edited.get(name)
+            if not self.is_nobody or not is_read_only(self.edited.get(parent)) or is_read_only(sent.get(parent)):
+                continue
+            stays_directory = entry and old and entry.type == old.type == "directory"
+            if not stays_directory and not is_same(entry, old):
+                locked.append(name)
+        return locked
 
     def check_nothing_is_destroyed(self, found):
         """Contents may be replaced by those of a returned file, as with scp. Otherwise they stay, or go to the
@@ -559,6 +573,10 @@ class Step:
             is_kept = is_same(entry, found.get(name)) or name not in self.members[0][0] and not entry
             if not is_kept and (entry or all(name in sent for sent, _ in self.members)):
                 raise Wrong("a local change was destroyed", name, entry, found.get(name))
+        for (sent, _), changes in zip(self.members, members):
+            for name in self.find_locked(sent, changes):
+                if not is_same(self.edited.get(name), found.get(name)):
+                    raise Wrong("a file in a read-only directory has changed", name)
         # To delete a file that was not sent is no conflict, and neither is to create a directory that exists.
         self.conflicts = [
             name
@@ -618,7 +636,7 @@ class Step:
                 "a member has made a directory read-only in which another one writes"
                 for one, other in itertools.permutations(members, 2)
                 for name in other
-                if (parent := one.get(os.path.dirname(name))) and parent.type == "directory" and not parent.mode & 0o200
+                if is_read_only(one.get(os.path.dirname(name)))
             ]
         reason = next(filter(None, reasons), None)
         if done.returncode == 0 and (self.conflicts or collisions):
