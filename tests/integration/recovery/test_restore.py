@@ -15,6 +15,12 @@ def problems(cluster):
     return [item["code"] for item in json.loads(cluster.zkq("doctor", "--json").stdout)["items"]]
 
 
+def read_witness_version(cluster):
+    """Returns the version of the leader's candidate znode; see "Restores" in PROTOCOL.md."""
+    first = min(cluster.candidates(), key=lambda name: int(name[-10:]))
+    return cluster.client.exists("%s/candidates/%s" % (cluster.root, first)).version
+
+
 class Restore(unittest.TestCase):
     def test_daemons_run_through_a_restore(self):
         """The copy is made while the first stage of a job runs, and restored while the last one does."""
@@ -43,9 +49,13 @@ class Restore(unittest.TestCase):
             cluster.wait(order.lines, 30, "the first stage runs")
 
             cluster.ensemble.back_up()
+            copied_version = read_witness_version(cluster)
             os.mknod(cluster.folder + "/go1")
             cluster.submit_many([{"noop": True}] * 600)  # the queue gets a new segment
             cluster.wait(lambda: ["c"] in order.lines(), 30, "the last stage runs")
+            # zkq-guarantees(7) excludes a copy that is less than a second old, because the witness may be unchanged.
+            # The second write shows that the leader has the reply to the first.
+            cluster.wait(lambda: read_witness_version(cluster) >= copied_version + 2, 30, "the witness has advanced")
             with subprocess.Popen(
                 cluster.program("zkq") + ["run", "--name=forgotten", "--shell", "echo runs; sleep 600"],
                 text=True,
