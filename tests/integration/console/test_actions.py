@@ -113,13 +113,16 @@ class Actions(unittest.TestCase):
         )
 
         cluster.result(retry)
+        # The button covers only the failures that the page shows. A count of three could be from before the retry.
+        last = submit_and_wait(cluster, "-Q", "sales", *FAIL)
+        page.wait_for_text("4 tasks failed")
         press(page, "Dismiss", "queue sales")
         page.click(".confirm [value=default]")
         confirm(page)
         take_outcome(page, "Dismiss 2 tasks: done.")
-        self.assertEqual(
+        self.assertCountEqual(
             [item["id"] for item in items(cluster, "retry", "--failed", "--dry-run") if not item.get("existed")],
-            [theirs],
+            [theirs, last],
         )
 
     def check_cancel(self, cluster, page):
