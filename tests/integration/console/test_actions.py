@@ -90,6 +90,12 @@ def act(page, verb, *preview, **fields):
     return take_outcome(page, ": submitted." if verb in ("Retry", "Run now") else ": done.")
 
 
+def wait_for_failures(page, latest, count):
+    """Waits until the page of failures is up to date, because its buttons cover only the failures that it shows."""
+    page.wait(lambda: page.run("return !!document.querySelector(arguments[0])", 'main a[href*="%s"]' % latest), latest)
+    page.wait_for_text(count + " failed")
+
+
 class Actions(unittest.TestCase):
     def test_tasks(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
@@ -233,6 +239,7 @@ class Actions(unittest.TestCase):
             page.visit("/failures", "120 tasks failed")
             (retry,) = act(page, "Retry", "1 job in queue default", "(120 members)")
             cluster.result(retry, 120)
+            wait_for_failures(page, retry, "120 tasks")
             act(page, "Dismiss", "120 members")
             page.wait_for_text("No tasks failed.")
             page.visit("/schedules", "1 schedule, no problems.")
@@ -397,6 +404,7 @@ class LimitedKeys(teamcase.TeamCase):
             (retry,) = act(page, "Retry", "1 task in queue render")
             self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs)], [retry, None])
             cluster.result(retry)
+            wait_for_failures(page, retry, "1 task")
             act(page, "Dismiss", "queue render")
             page.wait_for_text("No tasks failed.")
             page.visit("/schedules?name=export&queue=render")
