@@ -743,6 +743,30 @@ stages:
         self.assertIn("out/1 was changed both here and by the task", done.stderr)
         self.assertEqual(read_files(client.path("out")), {"2": "new\n", "up-to-date": "out/up-to-date"})
 
+    def test_no_member_restores_a_file_that_another_has_written(self):
+        """Every member returns all of out. The outcome must not depend on the order of the members."""
+        for writer, refusal, is_owner in itertools.product("12", ["correction", "edit"], [True, False]):
+            with self.subTest(writer=writer, refusal=refusal, is_owner=is_owner):
+                client = self.new_client("out/removed", "out/edited", "out/up-to-date")
+                fixed = client.directory + ".fixed"
+                script = "test {} != %s || echo new | tee out/removed out/edited; test {} != 3 || test -e %s"
+                arguments = ["-w", "--array=1-3", "-j1", "--send=.", "--return=out", "--shell"]
+                job = client.zkq("submit", *arguments, script % (writer, fixed), code=1).stdout.strip()
+                pathlib.Path(fixed).touch()
+
+                if not is_owner:
+                    client = self.new_client("out/removed", "out/edited", "out/up-to-date")
+                os.unlink(client.path("out/removed"))
+                os.unlink(client.path("out/up-to-date"))
+                if refusal == "edit":
+                    client.write("out/edited", "mine")
+                wanted = read_files(client.directory) | {"out/up-to-date": "out/up-to-date"}
+                options = ["--env=X=1", "--keep-results"] * (refusal == "correction")
+                options += ["--trust-file"] * (not is_owner)
+                done = client.zkq("retry", "--follow", *options, job, code=125)
+                self.assertIn("was changed both here and by the task", done.stderr)
+                self.assertEqual(read_files(client.directory), wanted)
+
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
         client.zkq(
