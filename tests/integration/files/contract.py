@@ -110,19 +110,22 @@ class Run:
     """One zkq run, or one retry with --follow.
 
     Tasks come after their sources. done has the results of earlier tries and commands by name, and gets the new ones.
-    stored is the tree that a retry without --reread sends. Without keeps, a retry has --rerun-changed."""
+    stored is the tree that a retry without --reread sends. Without keeps, a retry has --rerun-changed. With
+    changes_all, it has an option that changes every task, such as --env."""
 
-    def __init__(self, directory, tasks, done, stored=None, keeps=False):
+    def __init__(self, directory, tasks, done, stored=None, keeps=False, changes_all=False):
         directory.now += 1
-        self.directory, self.tasks, self.done, self.keeps = directory, tasks, done, keeps
+        self.directory, self.tasks, self.done = directory, tasks, done
+        self.keeps, self.changes_all = keeps, changes_all
         self.before = dict(directory.files)
-        self.sent = {task.name: select(stored or self.before, task.send) for task in tasks}
+        self.sendable = stored or self.before
+        self.sent = {task.name: select(self.sendable, task.send) for task in tasks}
         self.inputs = [path for task in tasks for path in task.send]
         self.received = {name for task in tasks for name in task.receive}
         self.refusal = None
 
     def is_changed(self, name):
-        return name in self.done and self.done[name].sent != self.sent[name]
+        return name in self.done and (self.changes_all or self.done[name].sent != self.sent[name])
 
     def give_up(self, names):
         """These tasks count as done, without a result."""
@@ -135,7 +138,7 @@ class Run:
                 self.done.pop(task.name, None)
         for name in filter(self.is_changed, self.received & self.sent.keys()):
             for path, version in self.done[name].result.items():
-                if None not in (version.base, version.contents) and path not in self.before:
+                if None not in (version.base, version.contents) and path not in self.sendable:
                     raise Refused(REMOVED)
 
     def execute(self):
@@ -193,6 +196,8 @@ class Run:
             raise Refused(CONFLICT)
 
     def restores(self, task, path):  # 7
+        if any(path in done.result and done.result[path].writes for done in self.list_final()):
+            return False
         return path in self.sent[task.name] and path not in self.before and covers(set(task.returns) - {"."}, path)
 
     def plan(self, done, files, delivered):

@@ -43,7 +43,12 @@ SHAPES = {
     "join": [[], [], [0, 1]],
     "fork": [[], [0], [0]],
 }
-RETRIES = {"retry": [], "rerun": ["--reread", "--rerun-changed"], "keep": ["--reread", "--keep-results"]}
+RETRIES = {
+    "retry": [],
+    "rerun": ["--reread", "--rerun-changed"],
+    "keep": ["--reread", "--keep-results"],
+    "correct": ["--env=CORRECTED=1", "--keep-results"],
+}
 REFUSED_MAX = 0.3
 
 
@@ -247,8 +252,9 @@ class Story:
         self.follow(
             ["retry", "--follow", *options, "last"],
             self.tasks,
-            stored=first if mode == "retry" else None,
-            keeps=mode == "keep",
+            stored=None if "--reread" in RETRIES[mode] else first,
+            keeps="--keep-results" in RETRIES[mode],
+            changes_all=mode == "correct",
         )
 
     def play_skip(self):
