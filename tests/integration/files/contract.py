@@ -195,10 +195,12 @@ class Run:
         if is_edited:
             raise Refused(CONFLICT)
 
+    def may_restore(self, task, path, files):  # 7
+        return path in self.sent[task.name] and path not in files and covers(set(task.returns) - {"."}, path)
+
     def restores(self, task, path):  # 7
-        if any(path in done.result and done.result[path].writes for done in self.list_final()):
-            return False
-        return path in self.sent[task.name] and path not in self.before and covers(set(task.returns) - {"."}, path)
+        is_written = any(path in done.result and done.result[path].writes for done in self.list_final())
+        return self.may_restore(task, path, self.before) and not is_written
 
     def plan(self, done, files, delivered):
         """Returns what a result writes. delivered has the versions of the results before it."""
@@ -242,7 +244,7 @@ class Run:
 
     def changes_input(self, done):  # 3
         return any(
-            version.writes or path not in self.directory.files and path in self.sent[done.task.name]
+            version.writes or self.may_restore(done.task, path, self.directory.files)
             for path, version in select(done.result, self.inputs).items()
         )
 

@@ -767,6 +767,14 @@ stages:
                 self.assertIn("was changed both here and by the task", done.stderr)
                 self.assertEqual(read_files(client.directory), wanted)
 
+    def test_missing_input_does_not_postpone_a_result_that_cannot_restore_it(self):
+        client = self.new_client("in")
+        script = "touch made{}; test {} = 1"
+        job = client.zkq("submit", "-w", "--array=1-2", "--send=in", "--return=.", "--shell", script, code=1)
+        os.unlink(client.path("in"))
+        client.zkq("retry", "--follow", job.stdout.strip(), code=1)
+        self.assertEqual(read_files(client.directory), {"made1": ""})
+
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
         client.zkq(
