@@ -767,6 +767,26 @@ stages:
                 self.assertIn("was changed both here and by the task", done.stderr)
                 self.assertEqual(read_files(client.directory), wanted)
 
+    def test_no_other_job_hides_a_removal_from_a_kept_result(self):
+        """One command retries two jobs. The other job restores the removed file, or writes the same contents."""
+        for action, is_first in itertools.product(["true", "test {} != 2 || echo new >out/removed"], [True, False]):
+            with self.subTest(action=action, is_first=is_first):
+                client = self.new_client("out/removed")
+                fixed = client.directory + ".fixed"
+                arguments = ["submit", "-w", "--array=1-2", "--send=.", "--return=out", "--shell"]
+                jobs = [
+                    client.zkq(*arguments, "%s; test {} = 1 || test -e %s" % (script, fixed), code=1).stdout.strip()
+                    for script in ("test {} != 1 || echo new >out/removed", action)
+                ]
+                pathlib.Path(fixed).touch()
+                os.unlink(client.path("out/removed"))
+
+                order = jobs if is_first else reversed(jobs)
+                done = client.zkq("retry", "--follow", "--env=X=1", "--keep-results", *order, code=125)
+                self.assertIn(jobs[0] + "[1]: out/removed was changed both here and by the task", done.stderr)
+                if is_first and action == "true":
+                    self.assertEqual(read_files(client.directory), {})
+
     def test_missing_input_does_not_postpone_a_result_that_cannot_restore_it(self):
         client = self.new_client("in")
         script = "touch made{}; test {} = 1"
