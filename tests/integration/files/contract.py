@@ -236,7 +236,7 @@ class Run:
             for path, contents in writes.items():  # 6
                 if contents is None or directory.files.get(path) and not contents:
                     directory.trash.append((path, directory.files[path]))
-            directory.files = without_deleted(directory.files | writes)
+            directory.edit(writes)  # for later commands, the user has made these changes
             delivered |= {
                 path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes
             }
