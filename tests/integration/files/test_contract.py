@@ -97,13 +97,15 @@ def perform_one(tree, kind, source, target, word):
         "total": {target: total},
     }
     if text is not None:
+        # Appending no bytes to an existing file does not touch it.
+        appended = {target: tree.get(target, "") + text} if text or target not in tree else {}
         writes |= {
             "copy": {target: text},
             "move": {source: None, target: text},
             "remove": {source: None},
             "empty": {source: ""},
             "touch": {source: text},
-            "collect": {source: None, target: tree.get(target, "") + text},
+            "collect": {source: None, **appended},
         }
     return writes.get(kind, {})
 
