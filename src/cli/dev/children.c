@@ -212,7 +212,8 @@ children_write(const char *file)
 	FILE *out = fopen(file, "wxe");
 	bool good = out != NULL;
 	for (int i = 0; good && i < daemon_count; i++)
-		good = print_format(out, "%s %ld\n", daemons[i].name, (long)daemons[i].pid) > 0;
+		if (daemons[i].pid > 0)
+			good = print_format(out, "%s %ld\n", daemons[i].name, (long)daemons[i].pid) > 0;
 	if (out && fclose(out) != 0)
 		good = false;
 	if (!good)

@@ -37,7 +37,7 @@ struct child_process *children_at(int i);
 void children_print_exit(const struct child_process *child);
 /* Prints the end of a daemon's log on standard error. */
 void children_show_log(const struct child_process *child);
-/* Writes a line "NAME PID" for each daemon to a new file. Prints an error and returns false on failure. */
+/* Writes a line "NAME PID" for each running daemon to a new file. Prints an error and returns false on failure. */
 bool children_write(const char *file);
 /*
  * Stops the user's command, then the daemons of each role letter in order, and finally the adopted processes. A daemon

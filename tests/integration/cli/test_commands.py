@@ -632,6 +632,19 @@ class Development(unittest.TestCase):
             self.assertEqual(done.returncode, code)
         os.rmdir(dev.folder)
 
+    def test_pids_omit_a_server_that_has_failed_to_start(self):
+        """The first server exits, as it does if another program has just taken its port."""
+        programs = self.enterContext(tempfile.TemporaryDirectory())
+        with open(programs + "/java", "w", encoding="utf-8") as file:
+            print('#!/bin/sh\ncase "$*" in *QuorumPeerMain*) mkdir "$0.failed" && exit 1 ;; esac', file=file)
+            print('exec %s "$@"' % shutil.which("java"), file=file)
+        os.chmod(programs + "/java", 0o755)
+        dev = Dev()
+        dev.environment["PATH"] = programs + ":" + dev.environment["PATH"]
+        with dev:
+            self.assertTrue(os.path.exists(programs + "/java.failed"))
+            self.assertEqual(list(dev.pids), ["zookeeper", "console", "store", "d1", "w1"])
+
     def test_console(self):
         """The console's link is printed, or exported to the command. Without zkq-web, the cluster still starts."""
         with Dev() as dev:
