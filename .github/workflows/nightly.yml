@@ -43,7 +43,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          # The stages mixed-versions and packages build release 1.0.0 from the history.
+          # The stages mixed-versions and packages build earlier releases from the history.
           fetch-depth: 0
       # tests/run installs the Debian packages, and uses micromamba for the programs that Debian lacks.
       - uses: mamba-org/setup-micromamba@v2

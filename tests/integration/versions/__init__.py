@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-"""This version beside release 1.0.0: clients, zkq-web and daemons in each combination, and a rolling upgrade."""
+"""This version beside earlier releases: clients, zkq-web and daemons in each combination, and a rolling upgrade."""

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster in which each program can be of release 1.0.0 or of the version under test.
+"""A cluster in which each program can be of an earlier release or of the version under test.
 
-ZKQ_TEST_OLD_BUILD names a build directory of 1.0.0, whose parent is its source. "sh tests/run mixed-versions" makes
-one from the history.
+ZKQ_TEST_RELEASES names a directory that has the source of each release in VERSION, and its build in VERSION/build.
+"sh tests/run mixed-versions" makes that directory from the Git history.
 """
 import json
 import os
@@ -12,8 +12,8 @@ import unittest
 
 from harness import proxy, stories, userdir
 
-OLD, NEW = "1.0.0", "the version under test"
-# The replies of zkq-web 1.0.0 to a request member and to a method that it does not know.
+V1_0, V1_1, NEW = "1.0.0", "1.1.0", "the version under test"
+# The replies of zkq-web to a request member and to a method that it does not know.
 REFUSAL = re.compile(rb"([a-z]+\.[a-z_]+)(?: has no parameter '(\w+)'|: no such method)")
 # The pairs of a method and a member (None for the method itself) that a client may try although the user has not asked
 # for a new feature. After the refusal, the client must do its work without them.
@@ -30,9 +30,9 @@ def build_of(version):
     """Returns the build directory of a version, or skips the test."""
     if version == NEW:
         return stories.OPTIONS.build
-    if not os.environ.get("ZKQ_TEST_OLD_BUILD"):
-        raise unittest.SkipTest("ZKQ_TEST_OLD_BUILD names no build of 1.0.0; use 'sh tests/run mixed-versions'")
-    return os.path.abspath(os.environ["ZKQ_TEST_OLD_BUILD"])
+    if not os.environ.get("ZKQ_TEST_RELEASES"):
+        raise unittest.SkipTest("ZKQ_TEST_RELEASES is not set; use 'sh tests/run mixed-versions'")
+    return os.path.abspath(os.path.join(os.environ["ZKQ_TEST_RELEASES"], version, "build"))
 
 
 class RefusalRecorder(proxy.Forwarder):
@@ -57,7 +57,7 @@ class Cluster(stories.Cluster):
     log_level = "info"
 
     def __init__(self, version, **options):
-        build_of(OLD)
+        build_of(V1_0)
         super().__init__(**options)
         self.version = version
         self.recorder = self.url = None

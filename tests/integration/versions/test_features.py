@@ -8,7 +8,7 @@ from console import test_submit
 from harness import stories
 from harness.browser import Browser
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 
 
 def list_findings(client):
@@ -17,7 +17,7 @@ def list_findings(client):
 
 class Features(unittest.TestCase):
     def test_new_option_names_the_upgrade(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
             client = mixed.Client(cluster, "user", NEW, by_url=True)
             before = cluster.record(stories.QUEUE)
@@ -28,14 +28,14 @@ class Features(unittest.TestCase):
 
     def test_usage(self):
         """Whatever version 1.0 has recorded is stated as such, and both versions read the other's records."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("old")
             cluster.start_web()
             cluster.version = NEW
             cluster.worker("new")
             cluster.ready(2)
-            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", OLD)))
+            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", V1_0)))
             ledger = stories.Ledger(cluster.folder)
             script = "echo $ZKQ_ID $ZKQ_WORKER >> %s; [ $ZKQ_ATTEMPT = %%d ] || sleep 600" % ledger.path
 
@@ -70,10 +70,10 @@ class Features(unittest.TestCase):
         with mixed.Cluster(NEW) as cluster:
             cluster.dispatcher("leader")
             cluster.ready(0)
-            cluster.version = OLD
+            cluster.version = V1_0
             standby = cluster.dispatcher("standby")
             cluster.wait(lambda: len(cluster.candidates()) == 2, mixed.DEADLINE_S, "the standby is there")
-            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", OLD)))
+            new, old = (mixed.Client(cluster, name, version, False) for name, version in (("new", NEW), ("old", V1_0)))
             new.zkq("queue", "create", "--max-priority=4", "limited")
             old.zkq("queue", "set", "--weight=2", "limited")
             self.assertIn("MaxPriorityIgnored", list_findings(new))
@@ -92,7 +92,7 @@ class Features(unittest.TestCase):
 
     def test_shares_are_shown_to_both_clients(self):
         """No client or standby fails on what the other version's leader or server reports while two queues compete."""
-        for server_version, client_version in (OLD, NEW), (NEW, OLD):
+        for server_version, client_version in (V1_0, NEW), (NEW, V1_0):
             with self.subTest(server=server_version), mixed.Cluster(server_version) as cluster:
                 leader = cluster.dispatcher("d1")
                 cluster.worker("w1", queues="default,other")
@@ -114,16 +114,16 @@ class Features(unittest.TestCase):
 
     def test_apply_refuses_the_submission_of_an_old_client(self):
         """The notes of 1.0.0 lack the exclusions, so applying could overwrite an excluded file."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
-            client = mixed.Client(cluster, "user", OLD, by_url=False)
+            client = mixed.Client(cluster, "user", V1_0, by_url=False)
             task = client.submit("--wait", "--return=out", "touch", "out")
             client.build = mixed.build_of(NEW)
             self.assertIn("zkq 1.1 or later", client.zkq("get", "--apply", task, code=1).stderr)
             self.assertFalse(os.path.exists(client.path("out")))
 
     def test_cron_apply_refuses_before_its_first_change(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
             client = mixed.Client(cluster, "user", NEW, by_url=True)
             top = {"queue": "default", "tz": "UTC", "shell": "true"}
@@ -137,7 +137,7 @@ class Features(unittest.TestCase):
             self.assertIn("report follows load", client.zkq("cron", "remove", "load").stderr)
 
     def test_run_continues_without_the_problems_of_the_store(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
             client = mixed.Client(cluster, "user", NEW, by_url=True)
             script = "until [ -e %s ]; do sleep 0.1; done; echo text > out" % client.path("go")
@@ -152,7 +152,7 @@ class Features(unittest.TestCase):
     def test_sigkill_ends_a_stopping_task_on_an_old_worker(self):
         with mixed.Cluster(NEW) as cluster:
             cluster.dispatcher("d1")
-            cluster.version = OLD
+            cluster.version = V1_0
             worker = cluster.worker("w1")
             cluster.ready(1)
             client = mixed.Client(cluster, "user", NEW, by_url=False)
@@ -166,7 +166,7 @@ class Features(unittest.TestCase):
 
     def test_show_without_the_figures_of_a_process(self):
         """An old worker or an old zkq-web leaves dashes, and causes no error. An old client is not affected."""
-        for worker_version, web_version in (OLD, NEW), (NEW, OLD):
+        for worker_version, web_version in (V1_0, NEW), (NEW, V1_0):
             with self.subTest(worker=worker_version), mixed.Cluster(worker_version) as cluster:
                 cluster.dispatcher("d1")
                 cluster.worker("w1")
@@ -175,7 +175,7 @@ class Features(unittest.TestCase):
                 cluster.start_web()
                 direct, remote, old = (
                     mixed.Client(cluster, *arguments)
-                    for arguments in (("direct", NEW, False), ("remote", NEW, True), ("old", OLD, True))
+                    for arguments in (("direct", NEW, False), ("remote", NEW, True), ("old", V1_0, True))
                 )
                 tasks = [direct.submit("sleep", "600") for _ in range(2)]
                 cluster.wait(lambda: all("process" in direct.show(task) for task in tasks), 60, "the tasks run")
@@ -187,11 +187,11 @@ class Features(unittest.TestCase):
                 else:
                     self.assertEqual(direct.show(tasks[0])["process"], {})
                 self.assertEqual(old.show(tasks[0])["state"], "running")
-                self.assertEqual(cluster.recorder.refusals, {("task.measure", None)} if web_version == OLD else set())
+                self.assertEqual(cluster.recorder.refusals, {("task.measure", None)} if web_version == V1_0 else set())
 
     def test_console_with_old_daemons(self):
         """The console of a new zkq-web submits to an old cluster, and shows dashes for the process."""
-        with mixed.Cluster(OLD) as cluster, Browser() as page:
+        with mixed.Cluster(V1_0) as cluster, Browser() as page:
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
@@ -206,7 +206,7 @@ class Features(unittest.TestCase):
 
     def test_submission_in_several_transactions(self):
         """Each transaction now checks a znode of the previous one, which old daemons must not mind."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
             client = mixed.Client(cluster, "user", NEW, by_url=False)
             ids = client.zkq("submit", "--stream=-", text='{"noop":true}\n' * 1000).stdout.split()
@@ -215,7 +215,7 @@ class Features(unittest.TestCase):
 
     def test_old_leader_ends_back_pressure(self):
         """A leader can be lost while a queue is throttled. An old successor runs the tasks, and removes the mark."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)

@@ -3,7 +3,7 @@
 import unittest
 
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 
 PIPELINE = """
 name: sums
@@ -15,10 +15,10 @@ stages:
 
 class GiveUp(unittest.TestCase):
     def test_old_daemons_and_clients(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
             new, remote = (mixed.Client(cluster, name, NEW, name == "remote") for name in ("new", "remote"))
-            old = mixed.Client(cluster, "old", OLD, False)
+            old = mixed.Client(cluster, "old", V1_0, False)
             old.write("p.yaml", PIPELINE % old.path("repaired"))
             failed = old.zkq("submit", "--wait", "p.yaml", code=1).stdout.strip()
 

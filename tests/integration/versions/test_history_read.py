@@ -4,7 +4,7 @@ import unittest
 
 from harness import plantedhistory
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 
 TASK = "default.900.aaaaaaaaaaaa"
 
@@ -20,7 +20,7 @@ class HistoryRead(unittest.TestCase):
         """It finds records through a new zkq-web, and cannot change them."""
         with mixed.Cluster(NEW) as cluster:
             plant_failure(cluster.start_all())
-            direct, remote = (mixed.Client(cluster, "user%d" % by_url, OLD, by_url) for by_url in (False, True))
+            direct, remote = (mixed.Client(cluster, "user%d" % by_url, V1_0, by_url) for by_url in (False, True))
             self.assertIn("no such task", direct.zkq("show", TASK, code=1).stderr)
             self.assertIn("FAILED", remote.zkq("show", TASK).stdout)
             remote.zkq("wait", TASK, code=3)
@@ -29,7 +29,7 @@ class HistoryRead(unittest.TestCase):
             self.assertFalse(cluster.live())
 
     def test_old_store_and_server(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             plant_failure(cluster.start_all())
             direct, remote = (mixed.Client(cluster, "user%d" % by_url, NEW, by_url) for by_url in (False, True))
             for command in ["show", TASK], ["status", "--history"]:

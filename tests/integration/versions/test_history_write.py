@@ -10,7 +10,7 @@ from harness import backends, historyfiles, plantedhistory
 from harness.storeclient import Client
 from harness.stories import QUEUE
 from versions import mixed
-from versions.mixed import DEADLINE_S, NEW, OLD
+from versions.mixed import DEADLINE_S, NEW, V1_0
 from versions.test_features import list_findings
 
 # Results expire within seconds, which no command would accept.
@@ -27,7 +27,7 @@ def start(cluster, leader_version, store_version):
     cluster.ready(1)
     cluster.version = store_version
     store = cluster.store()
-    return store, mixed.Client(cluster, "new", NEW, False), mixed.Client(cluster, "old", OLD, False)
+    return store, mixed.Client(cluster, "new", NEW, False), mixed.Client(cluster, "old", V1_0, False)
 
 
 def run_until_removed(cluster, client):
@@ -55,7 +55,7 @@ def plant_files(cluster, task, has_record):
 class HistoryWrite(unittest.TestCase):
     def test_old_store(self):
         with mixed.Cluster(NEW) as cluster:
-            store, new, _ = start(cluster, NEW, OLD)
+            store, new, _ = start(cluster, NEW, V1_0)
             cluster.client.set(QUEUE, SETTINGS)
             self.assertIn("HistoryOldStore", list_findings(new))
             run_until_removed(cluster, new)
@@ -72,7 +72,7 @@ class HistoryWrite(unittest.TestCase):
             # After a downgrade, the files and the mark stay, also when the store rewrites its record.
             store.terminate()
             mark, size = historyfiles.mark(cluster), cluster.record(QUEUE + "/storekeys")["bytes"]
-            cluster.version = OLD
+            cluster.version = V1_0
             store = cluster.store("downgraded")
             cluster.wait(lambda: "cleanup: finished" in store.log(), DEADLINE_S, "a cleanup")
             self.assertEqual(Client(cluster, store).put(b"piece"), 200)
@@ -85,7 +85,7 @@ class HistoryWrite(unittest.TestCase):
             _, new, old = start(cluster, NEW, NEW)
             cluster.client.set(QUEUE, SETTINGS)
             note = cluster.wait(lambda: cluster.client.get(QUEUE + "/cursors")[0], DEADLINE_S, "the note")
-            cluster.version = OLD
+            cluster.version = V1_0
             cluster.dispatcher("d2")
             cluster.wait(lambda: len(cluster.candidates()) == 2, DEADLINE_S, "the standby is there")
             self.assertIn("HistoryOldDispatcher", list_findings(new))
@@ -131,7 +131,7 @@ class HistoryWrite(unittest.TestCase):
     def test_prune_of_a_record_with_an_old_store(self):
         """That store cannot serve the record, so the command must not claim that it has deleted the files."""
         with mixed.Cluster(NEW) as cluster:
-            _, new, _ = start(cluster, NEW, OLD)
+            _, new, _ = start(cluster, NEW, V1_0)
             new.zkq("queue", "set", "default", "--keep-history=400d")
             kept = plant_files(cluster, RECORDED, has_record=True)
             self.assertIn("zkq-store is too old", new.zkq("prune", RECORDED, code=69).stderr)

@@ -7,7 +7,7 @@ from harness import stories
 from harness.conditions import daily
 from jobs.test_skip_on import EMPTY_DAY, REASON, await_skipped, list_members, write_pipeline
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 
 
 def start_cluster(cluster, worker_version):
@@ -36,7 +36,7 @@ def list_states(client, job):
 class SkipOn(unittest.TestCase):
     def test_old_worker_fails_the_stage(self):
         with mixed.Cluster(NEW) as cluster:
-            _, client = start_cluster(cluster, OLD)
+            _, client = start_cluster(cluster, V1_0)
             self.assertEqual(client.zkq("run", "-q", "p.yaml", code=99).stdout, "failed=1\n")
             self.assertEqual(client.read("asked"), "asked\n" * 3)
             self.assertEqual(list_states(client, "sales")["report"], "skipped")
@@ -44,18 +44,18 @@ class SkipOn(unittest.TestCase):
     @stories.slow
     def test_old_worker_and_old_leader(self):
         """The stage fails. An old client refuses the file, because it does not know the field."""
-        with mixed.Cluster(OLD) as cluster:
-            _, client = start_cluster(cluster, OLD)
+        with mixed.Cluster(V1_0) as cluster:
+            _, client = start_cluster(cluster, V1_0)
             self.assertEqual(client.zkq("run", "-q", "p.yaml", code=99).stdout, "failed=1\n")
             states = {name: state for name, (state, _) in EMPTY_DAY.items()}
             self.assertEqual(list_states(client, "sales"), {**states, "check": "failed"})
-            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            old = mixed.Client(cluster, "old", V1_0, by_url=False)
             write_pipeline(old)
             self.assertIn("skip-on", old.zkq("submit", "p.yaml", code=65).stderr)
 
     def test_old_leader_fails_the_job(self):
         """It also keeps the segment of the check, which delays nothing, and which a new leader deletes."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             leader, client = start_cluster(cluster, NEW)
             client.zkq("run", "p.yaml", code=1)
             self.assertEqual(list_states(client, "sales"), {name: state for name, (state, _) in EMPTY_DAY.items()})
@@ -65,7 +65,7 @@ class SkipOn(unittest.TestCase):
 
             replace_leader(cluster, leader, NEW, "d2")
             cluster.wait(lambda: "0" not in cluster.children(stories.QUEUE + "/retry"), mixed.DEADLINE_S, "deletion")
-            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            old = mixed.Client(cluster, "old", V1_0, by_url=False)
             old.zkq("retry", "--wait", "sales")
             self.assertEqual(client.show("sales")["reason"], REASON)
             cluster.judge()
@@ -74,7 +74,7 @@ class SkipOn(unittest.TestCase):
     def test_takeovers_between_versions(self):
         with mixed.Cluster(NEW) as cluster:
             leader, client = start_cluster(cluster, NEW)
-            for name, version in ("d2", OLD), ("d3", NEW):
+            for name, version in ("d2", V1_0), ("d3", NEW):
                 client.write("wait", "")
                 job = client.submit("p.yaml")
                 cluster.wait(lambda: list_states(client, job)["report"] == "skipped", mixed.DEADLINE_S, "the skip")
@@ -90,7 +90,7 @@ class SkipOn(unittest.TestCase):
         """Its fsck accepts the skipped members, both while the job runs and afterwards."""
         with mixed.Cluster(NEW) as cluster:
             _, client = start_cluster(cluster, NEW)
-            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            old = mixed.Client(cluster, "old", V1_0, by_url=False)
             client.write("wait", "")
             job = client.submit("p.yaml")
             await_skipped(client, job)
@@ -107,7 +107,7 @@ class SkipOn(unittest.TestCase):
         """It refuses, instead of storing the pipeline without the field that it does not know."""
         with mixed.Cluster(NEW) as cluster:
             _, client = start_cluster(cluster, NEW)
-            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            old = mixed.Client(cluster, "old", V1_0, by_url=False)
             client.zkq("cron", "set", "nightly", *daily(2), "p.yaml")
             refusal = old.zkq("cron", "set", "nightly", "--retries=3", code=65)
             self.assertRegex(refusal.stderr, "not changed.*skip_on: unknown field.*upgrade zkq")
@@ -124,7 +124,7 @@ class SkipOn(unittest.TestCase):
             _, client = start_cluster(cluster, NEW)
             job = client.submit("p.yaml")
             await_skipped(client, job)
-            old = mixed.Client(cluster, "old", OLD, by_url=False)
+            old = mixed.Client(cluster, "old", V1_0, by_url=False)
             self.assertIn("nothing to do for 4 of 7 tasks", old.zkq("wait", "-q", job).stderr)
             old.zkq("get", job, code=1)
             self.assertEqual(old.read("side.txt"), "side\n")
@@ -134,7 +134,7 @@ class SkipOn(unittest.TestCase):
             old.zkq("cron", "set", "nightly", *daily(3))
             old.zkq("cron", "run", "--wait", "nightly")
 
-            cluster.version = OLD
+            cluster.version = V1_0
             cluster.start_web()
             remote = mixed.Client(cluster, "remote", NEW, by_url=True)
             self.assertIn("nothing to do for check, load, report;", remote.zkq("get", job).stderr)

@@ -4,7 +4,7 @@ import os
 
 from harness import usersfile
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 from versions.test_work import LARGE_FILE_BYTES, python_variables
 
 PYTHON = ["/usr/bin/python3", "-B", "-c"]
@@ -12,7 +12,7 @@ PYTHON = ["/usr/bin/python3", "-B", "-c"]
 
 class Tokens(usersfile.UsersCase):
     def test_old_client_with_token(self):
-        old_build = mixed.build_of(OLD)
+        old_build = mixed.build_of(V1_0)
         with self.serve() as cluster:
             cluster.worker("w1", queues="render")
             cluster.store()
@@ -30,12 +30,12 @@ class Tokens(usersfile.UsersCase):
 
             for arguments in "", "os.environ['ZKQ_URL']":
                 program = "import os, zkq; print(zkq.Client(%s).run(['true'], queue='render').state)" % arguments
-                self.assertEqual(self.run_as("bob", program, program=PYTHON, **python_variables(OLD, OLD)), "done")
+                self.assertEqual(self.run_as("bob", program, program=PYTHON, **python_variables(V1_0, V1_0)), "done")
                 self.assertEqual(self.audit()[-1]["user"], "bob")
 
     def test_new_client_with_old_server(self):
         """Without a token, the client asks for nothing new. With a token beside its access key, it uses the key."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             key = cluster.environment["ZKQ_AUTH"] = "digest:admin:secret-of-the-tests"
             cluster.client.add_auth("digest", key.partition(":")[2])
             self.assertEqual(cluster.zkq("admin", "init").returncode, 0)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster of 1.0.0 is upgraded one daemon at a time, and then downgraded, while clients of both versions use it."""
+"""An older cluster is upgraded one daemon at a time, and then downgraded, while clients of both versions use it."""
 import concurrent.futures
 import itertools
 import os
@@ -8,7 +8,7 @@ import unittest
 
 from harness import stories
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0, V1_1
 
 # Larger than what fits into a task's znode, so that every job needs the store.
 INPUT_BYTES = 100000
@@ -44,9 +44,15 @@ class User:
 
 
 class Upgrade(unittest.TestCase):
-    def test_rolling_upgrade_and_downgrade(self):
+    def test_from_1_0(self):
+        self.upgrade_and_downgrade(V1_0)
+
+    def test_from_1_1(self):
+        self.upgrade_and_downgrade(V1_1)
+
+    def upgrade_and_downgrade(self, old):
         """Every job succeeds with the right files, each member runs once, and the transaction log is valid."""
-        with mixed.Cluster(OLD, own_server=True) as cluster:
+        with mixed.Cluster(old, own_server=True) as cluster:
             starters = {
                 "d1": lambda: cluster.dispatcher("d1"),
                 "w1": lambda: cluster.worker("w1", queues=",".join(QUEUES)),
@@ -63,13 +69,13 @@ class Upgrade(unittest.TestCase):
             ledger = stories.Ledger(cluster.folder)
             users = [
                 User(mixed.Client(cluster, "user%d" % number, version, by_url), QUEUES[number % 2], ledger)
-                for number, (version, by_url) in enumerate(itertools.product((OLD, NEW), (False, True)))
+                for number, (version, by_url) in enumerate(itertools.product((old, NEW), (False, True)))
             ]
             over = threading.Event()
             with concurrent.futures.ThreadPoolExecutor(len(users)) as pool:
                 futures = [pool.submit(user.work_until, over) for user in users]
                 try:
-                    for version, name in itertools.product((NEW, OLD), starters):
+                    for version, name in itertools.product((NEW, old), starters):
                         self.await_progress(cluster, users, futures)
                         self.assertEqual(daemons[name].terminate(), 0)
                         cluster.version = version

@@ -7,7 +7,7 @@ import unittest
 
 from harness import SOURCE, stories
 from versions import mixed
-from versions.mixed import NEW, OLD
+from versions.mixed import NEW, V1_0
 
 # Larger than what fits into a task's znode, so that the file goes through the store.
 LARGE_FILE_BYTES = 300000
@@ -187,20 +187,20 @@ class Work(unittest.TestCase):
             cluster.judge()
 
     def test_new_client_with_old_servers(self):
-        self.check_work(NEW, OLD)
+        self.check_work(NEW, V1_0)
 
     def test_old_client_with_new_servers(self):
-        self.check_work(OLD, NEW)
+        self.check_work(V1_0, NEW)
 
     def test_old_programs_with_new_library(self):
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
-            self.check_programs(mixed.Client(cluster, "user", OLD, by_url=False), OLD, NEW)
+            self.check_programs(mixed.Client(cluster, "user", V1_0, by_url=False), V1_0, NEW)
 
     def test_client_is_upgraded_between_tries(self):
         """The new client continues a pipeline with the notes that the old one has left, and the reverse."""
-        with mixed.Cluster(OLD) as cluster:
+        with mixed.Cluster(V1_0) as cluster:
             cluster.start_all()
-            for name, first, second in ("up", OLD, NEW), ("down", NEW, OLD):
+            for name, first, second in ("up", V1_0, NEW), ("down", NEW, V1_0):
                 client = mixed.Client(cluster, name, first, by_url=False)
                 self.check_corrected_pipeline(client, retry_version=second)
