@@ -14,6 +14,8 @@
 #include "core/model/record.h"
 #include "core/util/arena.h"
 
+struct json_t;
+
 /* Makes jansson call out_of_memory() when memory runs out. It affects the whole process, so libzkq must not call it. */
 void jansson_use_xmalloc(void);
 
@@ -95,6 +97,7 @@ struct task_spec {
 	struct placing placing; /* placement constraints; need.slots is 0 if unset */
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
+	const char *person;     /* see task_find_person(); it is encoded as a part of the lineage */
 	const char *lineage;    /* a JSON object with what retries need (PROTOCOL.md); NULL = none */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
@@ -146,6 +149,8 @@ const char *task_label(const struct task_spec *spec);
  * truncated. Words are quoted as for a shell; a shell text is shown as it is. Returns NULL if there is no command.
  */
 const char *task_command(struct arena *arena, const struct task_spec *spec);
+/* Returns the borrowed name under which zkq-web has authenticated the submitter of a task, or NULL. task may be NULL. */
+const char *task_find_person(const struct json_t *task);
 /* Returns NULL, or a static message if the text is not a valid pattern of the field "return". */
 const char *task_return_error(struct arena *arena, const char *pattern);
 /*
@@ -179,11 +184,11 @@ const char *task_check_single(const struct task_spec *spec);
  */
 const char *task_text_of_result(struct arena *arena, const struct rec_result *result);
 /*
- * Returns the JSON, in arena, of a task that retries the task id. It has no idempotency key, and when, by and
+ * Returns the JSON, in arena, of a task that retries the task id. It has no idempotency key, and when and
  * at_wall_ms replace the old values. NULL if text is not a JSON object.
  */
 const char *task_text_for_retry(struct arena *arena, const char *text, size_t len, const char *id,
-    const struct start_rule *when, const char *by, int64_t at_wall_ms, size_t *new_len);
+    const struct start_rule *when, int64_t at_wall_ms, size_t *new_len);
 /*
  * Returns a hash of a decoded task that ignores its JSON formatting, its submitter and its start times, which differ
  * when a command such as "zkq submit --start-by=2h" is repeated. The hash is positive as an int64_t.
@@ -191,7 +196,6 @@ const char *task_text_for_retry(struct arena *arena, const char *text, size_t le
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 /* Returns whether files are sent with the task, inline or as inputs. */
 bool task_has_files(const struct task_spec *spec);
-struct json_t;
 /*
  * Removes the archives from each object within value that has a files_digest, so that tasks, jobs and schedules can be
  * compared without the modification times of their files.
@@ -199,8 +203,6 @@ struct json_t;
 void task_strip_archives(struct json_t *value);
 
 struct job_plan;
-struct json_t;
-
 /* Called after each member of a job. Returns whether to continue. */
 typedef bool job_proceed_fn(void *context);
 /*

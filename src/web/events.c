@@ -212,7 +212,6 @@ on_output_end(void *context, int error, json_t *reply)
 
 	(void)error;
 	subscription->call = NULL;
-	session_check_reply(subscription->session, reply);
 	if (subscription->viewer)
 		send_watch_event(subscription, "end", "reply", reply);
 	else

@@ -238,7 +238,7 @@ static bool
 pack_tasks(struct packing *packing, json_t *tasks)
 {
 	EACH_ITEM (task, tasks) {
-		/* libzkq would store a string as it is, so it could name another submitter. */
+		/* The script and the files in a string would be neither packed nor checked. */
 		if (!json_is_object(task))
 			return draft_fail(packing->draft, "Usage", "tasks: over HTTP, each task must be an object");
 		if (!pack_task(packing, task))

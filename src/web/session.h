@@ -39,11 +39,6 @@ void session_add_keys(struct session *session, const char *keys);
 struct session *session_retain(struct session *session);
 /* Drops a reference, whose holder was last needed unused_ms ago. session may be NULL. Safe in callbacks of libzkq. */
 void session_release(struct session *session, int64_t unused_ms);
-/*
- * Inspects the reply of a call. A handle that has refused the tree, for example after its key was revoked, never
- * recovers, so later requests get a new session.
- */
-void session_check_reply(struct session *session, const json_t *reply);
 
 /* Like zkq_call_json(). Returns NULL if the call could not be started; then no callback runs. */
 struct zkq_call *session_call(struct session *session, const char *method, json_t *request, zkq_json_item_fn *on_item,

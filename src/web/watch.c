@@ -77,7 +77,6 @@ on_reply(void *context, int error, json_t *reply)
 	struct watch *watch = context;
 
 	watch->call = NULL;
-	session_check_reply(watch->session, reply);
 	watch->disconnected = error == ZKQ_EUNREACHABLE || error == ZKQ_ETIMEOUT;
 	if (watch->disconnected)
 		timer_set(watch->retry, RETRY_MS);

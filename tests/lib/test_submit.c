@@ -56,22 +56,20 @@ END_TEST
 
 START_TEST(json_string_tasks_get_a_submitter)
 {
-	static const struct {
-		const char *members, *by;
-	} rows[] = {
-		{ "\\'noop\\':true ", "anna@desk" },
-		{ "\\'argv\\':[\\'by\\',\\'}\\']", "anna@desk" },
-		{ "\\'noop\\':true,\\'by\\':null", "anna@desk" },
-		{ "\\'noop\\':true,\\'\\\\u0062y\\':null", "anna@desk" },
-		{ "\\'noop\\':true,\\'by\\':\\'ben\\'", "ben" },
+	static const char *const rows[] = {
+		"\\'noop\\':true ",
+		"\\'argv\\':[\\'by\\',\\'}\\']",
+		"\\'noop\\':true,\\'by\\':null",
+		"\\'noop\\':true,\\'\\\\u0062y\\':null",
+		"\\'noop\\':true,\\'by\\':\\'ben\\'",
 	};
 
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-		ck_assert_int_eq(invoke("task.submit", "{'tasks':['{%s} ']}", rows[i].members), ZKQ_OK);
-		ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.by"), rows[i].by);
+		ck_assert_int_eq(invoke("task.submit", "{'tasks':['{%s} ']}", rows[i]), ZKQ_OK);
+		ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.by"), "anna@desk");
 	}
 	ck_assert_int_eq(invoke("task.select", "{'submitter':'anna'}"), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), 4);
+	ck_assert_uint_eq(item_count(), sizeof rows / sizeof *rows);
 }
 END_TEST
 

@@ -28,13 +28,6 @@ session_release(struct session *session, int64_t unused_ms)
 	(void)unused_ms;
 }
 
-void
-session_check_reply(struct session *session, const json_t *reply)
-{
-	(void)session;
-	(void)reply;
-}
-
 struct zkq_call *
 session_call(struct session *session, const char *method, json_t *request, zkq_json_item_fn *on_item,
     zkq_json_reply_fn *on_reply, void *context)

@@ -176,6 +176,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->worker = arena_string(arena, result->worker);
 	copy->name = arena_string(arena, result->name);
 	copy->submitter = arena_string(arena, result->submitter);
+	copy->person = arena_string(arena, result->person);
 	copy->command = arena_string(arena, result->command);
 	copy->item = arena_string(arena, result->item);
 	copy->return_spec = arena_string(arena, result->return_spec);

@@ -29,12 +29,12 @@ struct task_payload {
 	enum rc rc; /* RC_NONODE = the task does not exist; other errors = it could not be read */
 	char *text; /* the task's JSON; NULL = not available */
 	size_t len;
-	char *invalid;                /* why the payload is not a valid task, or NULL */
-	char *name;                   /* display name, or NULL */
-	char *submitter, *command;    /* as in struct rec_task */
-	int64_t submitted_ms;         /* from task_submission_time(); 0 = unknown */
-	struct history *retry_record; /* the retry record, or NULL */
-	const struct hooks *hooks;    /* in arena; NULL = none */
+	char *invalid;                      /* why the payload is not a valid task, or NULL */
+	char *name;                         /* display name, or NULL */
+	char *submitter, *person, *command; /* as in struct rec_task */
+	int64_t submitted_ms;               /* from task_submission_time(); 0 = unknown */
+	struct history *retry_record;       /* the retry record, or NULL */
+	const struct hooks *hooks;          /* in arena; NULL = none */
 	struct arena arena;
 	/* For the entry task of a job: */
 	const char *removed_workers; /* as in struct rec_task; in arena */

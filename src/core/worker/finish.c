@@ -86,6 +86,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
 		*data += encoded_size(payload_of(claim)->submitter, strlen(payload_of(claim)->submitter));
+	if (payload_of(claim)->person)
+		*data += encoded_size(payload_of(claim)->person, strlen(payload_of(claim)->person));
 	const char *description = payload_of(claim)->hooks ? payload_of(claim)->hooks->description : NULL;
 	if (description)
 		*data += encoded_size(description, strlen(description));
@@ -118,6 +120,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.worker = worker->name,
 		.name = payload_of(claim)->name,
 		.submitter = payload_of(claim)->submitter,
+		.person = payload_of(claim)->person,
 		.submitted_wall_ms = payload_of(claim)->submitted_ms,
 		.command = payload_of(claim)->command,
 		.definition = payload_of(claim)->redirects ? payload_text(worker, claim, &(size_t){ 0 }) : NULL,

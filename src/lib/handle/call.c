@@ -222,12 +222,16 @@ zkq_call_pause(struct zkq_call *call, int paused)
 }
 
 int
-zkq_call_set_by(struct zkq_call *call, const char *by)
+zkq_call_set_by(struct zkq_call *call, const char *by, const char *person)
 {
-	if (!remark_ok(by) || call->state != CALL_QUEUED)
+	if ((by && !remark_ok(by)) || (person && !remark_ok(person)) || call->state != CALL_QUEUED)
 		return ZKQ_EREQUEST;
-	free(call->by);
-	call->by = xstrdup(by);
+	if (by) {
+		free(call->by);
+		call->by = xstrdup(by);
+	}
+	free(call->person);
+	call->person = xstrdup(person);
 	return ZKQ_OK;
 }
 
@@ -579,6 +583,7 @@ finish(struct zkq_call *call)
 		call->free_history(call->history);
 	set_pooled(call, 0);
 	free(call->by);
+	free(call->person);
 	free(call);
 }
 

@@ -30,6 +30,7 @@ struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
 	char *by;            /* the author that the call writes into records */
+	char *person;        /* the name that zkq-web has authenticated, or NULL */
 	json_t *request;     /* validated against the parameters of the method */
 	json_t *reply;       /* the method adds its members */
 	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */

@@ -189,6 +189,7 @@ summarize_result(struct arena *arena, const struct zk_reply *reply, struct resul
 	facts->worker = arena_string(arena, result->worker);
 	facts->schedule = arena_string(arena, result->schedule ? result->schedule : get_string(definition, "schedule"));
 	facts->submitter = arena_string(arena, result->submitter ? result->submitter : get_string(definition, "by"));
+	facts->person = arena_string(arena, result->person);
 	if (result->outcome.ended_wall_ms)
 		facts->time_ms = result->outcome.ended_wall_ms;
 	else if (result->at_wall_ms)

@@ -92,7 +92,9 @@ class Terminal(unittest.TestCase):
         self.assertEqual(self.submit("--hold", "--name=" + prefix, "true"), self.column("id", prefix))
         self.assertIn("beginning of an id", self.zkq("cancel", prefix, code=65).stderr)
         self.assertEqual(self.zkq("cancel", "twin").stdout, first + "  cancelled\n")
-        self.cluster.submit_many([{"argv": ["true"], "name": "twin", "by": "colleague@desk"}], "-Q", "sales")
+        foreign = b'{"argv":["true"],"name":"twin","by":"colleague@desk"}'
+        self.cluster.client.create("/zkq/queues/sales/inbox/t-", foreign, sequence=True)
+        self.cluster.wait(lambda: not self.cluster.children("/zkq/queues/sales/inbox"), 60, "the task is accepted")
         self.assertIn("another user", self.zkq("cancel", "twin", code=65).stderr)
         self.zkq("cancel", "-u", "colleague", "twin")
 

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Personal tokens work with clients of release 1.0.0, and do not disturb a client of its zkq-web."""
+import itertools
 import os
+import pwd
 
 from harness import usersfile
 from versions import mixed
-from versions.mixed import NEW, V1_0
+from versions.mixed import NEW, V1_0, V1_1
 from versions.test_work import LARGE_FILE_BYTES, python_variables
 
 PYTHON = ["/usr/bin/python3", "-B", "-c"]
@@ -32,6 +34,25 @@ class Tokens(usersfile.UsersCase):
                 program = "import os, zkq; print(zkq.Client(%s).run(['true'], queue='render').state)" % arguments
                 self.assertEqual(self.run_as("bob", program, program=PYTHON, **python_variables(V1_0, V1_0)), "done")
                 self.assertEqual(self.audit()[-1]["user"], "bob")
+
+    def test_old_client_retries_the_task_of_a_person(self):
+        """The person does not keep an old client from correcting a task, and is not charged for that retry."""
+        builds = [mixed.build_of(version) for version in (V1_0, V1_1)]
+        with self.serve() as cluster:
+            cluster.worker("w1", queues="render")
+            direct = {
+                "ZKQ_URL": "",
+                "ZKQ_ZK": cluster.environment["ZKQ_ZK"],
+                "ZKQ_AUTH": "digest:" + self.secret("render"),
+            }
+            for build, shape, correction in itertools.product(builds, ([], ["--array=1-1"]), ([], ["--env=A=1"])):
+                task = self.run_as("alice", "submit", *shape, "false")
+                cluster.result(task)
+                self.run_as("bob", "retry", *correction, task, program=cluster.program("zkq", build), **direct)
+            cluster.wait(lambda: not cluster.live("render"), 60, "all tasks have ended")
+            groups = self.request("bob", "/v1/cluster.usage", {"by": "user"})["groups"]
+            login = pwd.getpwuid(os.geteuid()).pw_name
+            self.assertEqual({row["key"]: row["tasks"] for row in groups}, {"alice@example.org": 8, login: 8})
 
     def test_new_client_with_old_server(self):
         """Without a token, the client asks for nothing new. With a token beside its access key, it uses the key."""

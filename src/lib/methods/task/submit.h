@@ -9,12 +9,13 @@
 enum task_source {
 	TASK_NEW,      /* from a user: unknown members are errors, and the submitter and the time are added */
 	TASK_TEMPLATE, /* from a user, for a schedule: the priority is stored, but not the submitter or the time */
-	TASK_STORED,   /* from the tree: it stays as it is, including unknown members */
+	TASK_STORED,   /* from the tree: only the submitter is replaced, and unknown members stay */
+	TASK_STORED_TEMPLATE, /* the same for the task of a schedule, which gets no submitter */
 };
 
 /*
  * Validates a task (zkq-task(5)) and fills in *prepared, whose strings are in the arena of the call. task is an object,
- * or a string that holds its JSON; a string is stored unchanged, except that a TASK_NEW without a submitter gets one.
+ * or a string that holds its JSON; a string is stored unchanged, except for its submitter (author.h).
  * Does not block, and does not look up dependencies.
  * Returns ZKQ_OK, or ZKQ_EINVAL or ZKQ_ESIZE after setting the "message" of call->error and, if one member is at fault,
  * its name as "field".
