@@ -176,6 +176,7 @@ EXTRA_DIST += \
 	%D%/security/test_confinement.py \
 	%D%/security/test_forgery.py \
 	%D%/security/test_hostile_data.py \
+	%D%/security/test_key_files.py \
 	%D%/security/test_keys.py \
 	%D%/security/test_secrets.py \
 	%D%/security/test_secured_zookeeper.py \

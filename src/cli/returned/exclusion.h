@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * exclusion.h: the paths of --exclude stay in a result, but the write-back skips and names them.
+ * exclusion.h: the paths of --exclude stay in a result, but the write-back skips and names them. The user's key
+ * files count as excluded.
  */
 #pragma once
 

@@ -347,7 +347,10 @@ print_definition(const json_t *task)
 	else if (has_string(task, "reason_code", "Invalid"))
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
-	if (definition && !get_bool(task, "from_history")) {
+	/* The definition of a notification has the whole URL of its webhook. */
+	const bool is_notification = get_string(definition, "hook_of") && has_string(definition, "name", "notify");
+
+	if (definition && !get_bool(task, "from_history") && !is_notification) {
 		task_print_definition(definition);
 	} else {
 		print_text("About", "", task, "description");

@@ -154,6 +154,16 @@ call_fail_no_visible_queue(struct zkq_call *call)
 	return call_fail(call, ZKQ_ENOAUTH, "not allowed to read any queue");
 }
 
+struct key_files
+call_find_key_files(const struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+
+	if (handle->flags & ZKQ_NO_LOCAL_FILES)
+		return (struct key_files){ 0 };
+	return key_files_find(handle->auth_file, (const char *const *)handle->location.directories);
+}
+
 int
 call_accept_any_tree(struct zkq_call *call)
 {

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/key_files.h"
 #include "lib/handle/call.h"
 
 /*
@@ -41,3 +42,5 @@ int call_fail_no_visible_queue(struct zkq_call *call);
 typedef struct four_letter *probe_fn(const char *hosts, int timeout_ms);
 /* Runs four_letter_query() or four_letter_probe() without blocking other calls. The caller frees the result. */
 struct four_letter *call_probe(struct zkq_call *call, probe_fn *function, const char *hosts, int timeout_ms);
+/* Returns the key files of the handle's user as they are now. Release them with key_files_free(). */
+struct key_files call_find_key_files(const struct zkq_call *call);

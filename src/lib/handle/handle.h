@@ -28,6 +28,7 @@ struct zkq {
 	struct conf_location location;        /* owns credential.directories */
 	/* the author that this handle writes into records, such as "anna@desk3" */
 	char *by;
+	char *auth_file;          /* the absolute path of the given or configured key file, or NULL */
 	int flags;                /* as in struct zkq_options */
 	uint64_t call_memory;     /* likewise, but never 0 */
 	int64_t timeout_ms;       /* the default for calls */

@@ -80,6 +80,10 @@ def _is_within(path: str, directory: str) -> bool:
     return PurePosixPath(os.path.realpath(path)).is_relative_to(os.path.realpath(directory))
 
 
+# The files from which the clients of this process read their access keys and tokens.
+key_files: set[str] = set()
+
+
 class Files:
     """The files that the options "send" and "files" describe. Their contents are read when they are packed."""
 
@@ -107,6 +111,8 @@ class Files:
         fields = [("send_each", templates), ("share", shared), ("excluded", exclude)]
         self._fields = {name: list(value) for name, value in fields if value}
         self._script, self._exclude = script, exclude
+        self._key_files = [os.stat(path) for path in list(key_files) if os.path.exists(path)]
+        self._found_keys: set[str] = set()
         self._entries: dict[str, Entry] = {}
         tops = [(_archive.name_of(path, directory), path, False) for path in paths if path not in templates]
         for path in {path for template in templates for member in members for path in expand_path(template, *member)}:
@@ -135,6 +141,12 @@ class Files:
                 path, os.path.join(directory, name)
             )
             self._walk(name, path, path, {MEMBER} if of_member else {EXTERNAL} if is_external else set())
+        for name in sorted(self._found_keys - self._entries.keys()):
+            self._fields.setdefault("excluded", []).append("./" + re.sub(r"[*?[\\]", r"\\\g<0>", name))
+            warnings.warn(
+                f"{name} was not sent, because it has your access key or token; to give it to everyone who can read "
+                "the queue, name it in send"
+            )
 
     def add_missing(self, name: str, source: str | bytes, replace: bool = False) -> None:
         """Add a regular file from its path or its contents, unless there is one with that name and replace is false."""
@@ -172,6 +184,8 @@ class Files:
             raise Invalid(f"send: {path} is neither a regular file nor a directory")
         if not kind:
             warnings.warn(f"{name} was not sent, because it is a socket, a pipe or a device")
+        elif path != top and any(os.path.samestat(status, key_file) for key_file in self._key_files):
+            self._found_keys.add(name)
         elif name != ".":
             link = os.readlink(path) if kind == LINK else ""
             self._add(Entry(name, kind, path, flags | ({PROGRAM} if name == self._script else set()), status, link))

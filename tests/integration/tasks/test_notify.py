@@ -441,6 +441,26 @@ class Alerts(unittest.TestCase):
             self.wait_until_idle(cluster)
             cluster.judge()
 
+    def test_displayed_command_has_only_the_host(self):
+        """The secret of a webhook is not displayed, and a retry still reaches the whole URL."""
+        with Receivers() as to, Cluster() as cluster:
+            to.status = 503
+            self.start(cluster, to)
+            self.zkq(cluster, "submit", "--notify=%s?key=t0ken" % to.url.replace("//", "//user:t0ken@"), "false")
+            cluster.wait(lambda: to.refused, 60, "the delivery has failed")
+            task = self.zkq(cluster, "status", "--name=notify", "--no-header", "-o", "id").strip()
+            shown = self.zkq(cluster, "show", task)
+            self.zkq(cluster, "cancel", task)
+            cluster.result(task)
+            shown += self.zkq(cluster, "show", task)
+            to.status = 200
+            self.zkq(cluster, "retry", task)
+            self.wait_until_idle(cluster)
+            self.assertEqual([post["path"] for post in to.posts], ["/hooks/t0ken?key=t0ken"])
+            shown += self.zkq(cluster, "status", "--all", "-o", "command")
+            self.assertEqual(shown.count("zkq notify %s/..." % to.url.partition("/hooks")[0]), 4, shown)
+            self.assertNotIn("t0ken", shown + cluster.result(task)["command"])
+
     def test_retries_keep_the_message_id(self):
         with Receivers() as to, Cluster() as cluster:
             to.status = 503

@@ -5,16 +5,22 @@
  */
 #include "config.h"
 
+#include "lib/handle/connect.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 
 static int
 get_defaults(struct zkq_call *call, const json_t *request)
 {
+	struct key_files files = call_find_key_files(call);
+
 	(void)request;
 	put_format(call->reply, "queue", "%s", call->handle->default_queue);
 	put_bool(call->reply, "queue_configured", call->handle->queue_configured);
 	put_bool(call->reply, "has_token", call->handle->remote && credential_has_token(call->handle->auth));
+	for (int i = 0; i < files.count; i++)
+		add_string(ensure_array(call->reply, "key_files"), files.list[i].path);
+	key_files_free(&files);
 	return ZKQ_OK;
 }
 

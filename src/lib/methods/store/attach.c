@@ -452,6 +452,24 @@ describe_packed(const struct packing *packing, json_t *reply)
 	}
 }
 
+/* Records the key files that the scan has left out, as if the request had excluded them. */
+static void
+exclude_found_keys(const struct packing *packing, json_t *reply)
+{
+	const json_t *value;
+	const char *path;
+
+	json_object_foreach (packing->options.found_keys, path, value) {
+		if (manifest_find(&packing->manifest, path))
+			continue; /* the request also names it */
+		char *pattern = path_make_exclude_pattern(path);
+
+		add_string(ensure_array(packing->task, "excluded"), pattern);
+		add_string(ensure_array(reply, "key_files"), path);
+		free(pattern);
+	}
+}
+
 static int
 check_excluded(struct zkq_call *call, const json_t *patterns)
 {
@@ -474,18 +492,21 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 	json_t *within = json_object_get(call->request, "within");
 	json_t *exclude = json_object_get(call->request, "exclude");
 	json_auto_t *roots = json_array();
+	json_auto_t *found_keys = json_object();
+	struct key_files key_files = { 0 };
 	struct packing packing = { .call = call,
 		.within = within ? within : add_value(roots, list_named(files)),
-		.options.exclude = exclude,
+		.options = { .exclude = exclude, .key_files = &key_files, .found_keys = found_keys },
 		.task = task };
 	int error = check_excluded(call, exclude);
 
 	if (error != ZKQ_OK)
 		return error;
+	key_files = call_find_key_files(call);
 	inputs_move(task, INPUT_ARCHIVE, NULL);
 	delete_members(task, "send_each share excluded");
 	if (json_array_size(exclude))
-		put_value(task, "excluded", json_incref(exclude));
+		put_value(task, "excluded", json_copy(exclude));
 	EACH_ITEM (file, files)
 		if (error == ZKQ_OK)
 			error = add_source(&packing, file, roots);
@@ -495,8 +516,11 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 		error = pack_stored(upload, &packing, files);
 	if (error == ZKQ_OK)
 		error = report_packing(upload, &packing.report, ZKQ_ENOFILE);
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK) {
 		describe_packed(&packing, call->reply);
+		exclude_found_keys(&packing, call->reply);
+	}
+	key_files_free(&key_files);
 	manifest_free(&packing.manifest);
 	free(packing.paths);
 	return error;
