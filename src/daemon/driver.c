@@ -21,6 +21,7 @@
 #include "io/process.h"
 #include "io/random.h"
 #include "io/timer.h"
+#include "zk/acl_probe.h"
 #include "zk/link.h"
 
 void
@@ -175,9 +176,12 @@ link_run(void *context)
 	if (driver->conf.on_keys && (zk_keys_current(zk) || driver->refusal == TREE_LOCKED))
 		driver->conf.on_keys(driver->conf.context, zk_keys(zk));
 	int format = zk_other_format(zk);
-	if (!format || driver->ending)
+	if ((!format && !zk_server_without_acls(zk)) || driver->ending)
 		return;
-	log_error(OTHER_FORMAT_MESSAGE("the tree at", daemon_options.root, format));
+	if (format)
+		log_error(OTHER_FORMAT_MESSAGE("the tree at", daemon_options.root, format));
+	else
+		log_error(ACL_PROBE_REFUSAL, zk_server_without_acls(zk));
 	driver->conf.execute_effect(driver->conf.context,
 	    &(struct effect){ .kind = FX_EXIT, .exit_code = EXIT_CONFIG });
 }
@@ -204,6 +208,7 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 	driver->link = link_new(&zk, daemon_options.root, conf->on_link, conf->context);
 	if (!driver->alarm || !driver->link)
 		return false;
+	zk_set_acl_probe(link_zk(driver->link), acl_probe_servers);
 	driver->connectivity = connectivity_new(base, driver->link, zk.hosts);
 	driver->poller = poller_new(base, link_fd(driver->link), link_wait, link_run, driver);
 	return true;

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += libzk.a
 libzk_a_SOURCES = \
 	%D%/acl.c %D%/acl.h \
+	%D%/acl_probe.c %D%/acl_probe.h \
 	%D%/four_letter.c %D%/four_letter.h \
 	%D%/kerberos.c %D%/kerberos.h \
 	%D%/link.c %D%/link.h \

@@ -163,6 +163,17 @@ struct zk_rejection {
 struct zk_rejection zk_last_rejection(const struct zk *zk);
 /* Replaces zk_conf.accept, and checks the root again. ZK_ACCEPT_ANY fails all queued requests with RC_NOTSENT. */
 void zk_set_accept(struct zk *zk, enum zk_accept accept);
+
+/* The type of acl_probe_servers(), which itself uses handles. */
+typedef char *zk_acl_probe_fn(const char *hosts, const char *root);
+/*
+ * With ZK_ACCEPT_CLOSED, makes the handle run the probe in a thread before it first uses a protected tree. That may be
+ * long after the start, if ZooKeeper is down or the tree does not exist yet. If the probe names a server, the tree
+ * counts as TREE_OPEN. A handle that has used a tree never probes. Call this before the first zk_dispatch().
+ */
+void zk_set_acl_probe(struct zk *zk, zk_acl_probe_fn *probe);
+/* Returns the borrowed name of the server that the probe has found to ignore ACLs, or NULL. */
+const char *zk_server_without_acls(const struct zk *zk);
 /*
  * Decides whether a znode can be trusted, from a successful reply to REQ_ACL; see trust_znode(). Always returns
  * ZNODE_PROTECTED in a tree whose znodes are not checked, such as an open one (trust_checks_znodes()).

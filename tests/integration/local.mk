@@ -180,6 +180,7 @@ EXTRA_DIST += \
 	%D%/security/test_keys.py \
 	%D%/security/test_secrets.py \
 	%D%/security/test_secured_zookeeper.py \
+	%D%/security/test_skipped_acls.py \
 	%D%/security/test_teams.py \
 	%D%/security/test_transport.py \
 	%D%/security/test_trust.py \

@@ -11,6 +11,7 @@
 
 #include "codec/wire.h"
 #include "tests/lib/fixture.h"
+#include "zk/acl_probe.h"
 
 struct agenda agenda;
 struct ensemble *ensemble;
@@ -279,6 +280,13 @@ void
 zk_set_accept(struct zk *zk, enum zk_accept accept)
 {
 	(void)zk, (void)accept;
+}
+
+char *
+acl_probe_servers(const char *hosts, const char *root)
+{
+	(void)hosts, (void)root;
+	return NULL;
 }
 
 int other_format;

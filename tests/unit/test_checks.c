@@ -355,6 +355,9 @@ START_TEST(load)
 	servers[1].data_bytes = 3LL << 30;
 	expect("warning load zk2:2181: the tree has 3072 MB", "-Xmx");
 	setup();
+	servers[1].disk_bytes = 50LL << 30;
+	expect("note load zk2:2181: has 50 GB of transaction logs", "autopurge");
+	setup();
 	servers[1].open_files = 900;
 	expect("warning load zk2:2181: 900 of 1000", "LimitNOFILE");
 }
@@ -551,6 +554,8 @@ START_TEST(parses_four_letter_words)
 	ck_assert(!one.in_tmp);
 	facts_read_conf(&one, "dataDir=/tmp/zookeeper/version-2\ntickTime=2000\n");
 	ck_assert(one.in_tmp);
+	facts_read_conf(&one, "dataDirSize=900\ndataLogSize=53687091200\n");
+	ck_assert_int_eq(one.disk_bytes, 50LL << 30);
 	facts_read_mntr(&one,
 	    "zk_version\t3.8.0\nzk_approximate_data_size\t44\nzk_fsync_threshold_exceed_count\t2\n"
 	    "zk_open_file_descriptor_count\t38\nzk_max_file_descriptor_count\t20000\n");

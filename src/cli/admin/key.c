@@ -237,6 +237,25 @@ remove_new_keys(const struct key_file *file, const struct key_file daemons[DAEMO
 	return true;
 }
 
+/* Returns whether it has warned. The tree remains useful, once the server is corrected or with "open = yes". */
+static bool
+warn_if_acls_are_ignored(void)
+{
+	json_t *reply;
+
+	cli_try("admin.keys", json_pack("{sb}", "check_servers", true), NULL, NULL, &reply);
+
+	const char *server = get_string(reply, "server_without_acls");
+
+	if (server)
+		cli_message(
+		    "warning: the ZooKeeper server %s ignores ACLs, so the keys protect nothing, and any client can run "
+		    "commands on the workers; remove skipACL from its zoo.cfg and its Java options. Until then, the daemons start "
+		    "only with \"open = yes\" in zkq.conf",
+		    server);
+	return server != NULL;
+}
+
 /* An existing tree is not changed. The advice depends on which keys open it. */
 static int
 print_existing_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS])
@@ -270,6 +289,7 @@ print_existing_tree(const struct key_file *file, const struct key_file daemons[D
 		    "to their machines, reload them, then: zkq admin secure",
 		    settings.root, file_name(file));
 	admin_key_print("Tree  %s, unchanged: this key already grants access\n", settings.root);
+	warn_if_acls_are_ignored();
 	return 0;
 }
 
@@ -284,8 +304,11 @@ init_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS
 	if (error == ZKQ_EEXIST)
 		return print_existing_tree(file, daemons);
 	if (error == ZKQ_OK) {
-		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
-		    daemons[0].path ? "these keys grant" : "this key grants");
+		const char *who = daemons[0].path ? "only these keys grant" : "only this key grants";
+
+		if (warn_if_acls_are_ignored())
+			who = "every client has";
+		admin_key_print("Tree  %s, new; %s access. It has the queue \"default\"\n", settings.root, who);
 		return EXIT_OK;
 	}
 

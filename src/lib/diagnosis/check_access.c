@@ -125,6 +125,11 @@ check_trust(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
 
+	if (facts->server_without_acls)
+		REPORT(checker, LEVEL_ERROR, "AclsIgnored", "{server}",
+		    "ignores ACLs (skipACL), so any client can run commands on the workers; daemons start only with --open",
+		    "remove skipACL from zoo.cfg and from the Java options of every server, and restart them",
+		    .values = { TEXT("server", facts->server_without_acls) });
 	if (facts->trust == TREE_FOREIGN)
 		REPORT(checker, LEVEL_ERROR, "TreeNotSealed", "{path}",
 		    "is not sealed with your access key, so another client may have created it; daemons refuse it",

@@ -16,7 +16,9 @@
 #define WORKER_OFF_MS 2000 /* larger, as it also takes time to write a report */
 #define SLOW_MS 20         /* average latency: every step of a task takes a few of these */
 #define VERY_SLOW_MS 200
-#define BUSY 100               /* requests waiting in a server */
+#define BUSY 100 /* requests waiting in a server */
+/* With purging, even a flood of tasks leaves only about 6 GB. */
+#define LOGS_LARGE (INT64_C(10) << 30)
 #define DATA_LARGE (1LL << 30) /* servers hold all of it on their heap, and send it to each other */
 #define SPARE_CONNECTIONS 10   /* for the commands of users on a host */
 #define SESSION_SHORT_MS 4000
@@ -343,7 +345,7 @@ check_requests(const struct checker *checker)
 		else
 			REPORT(checker, LEVEL_ERROR, "MaxBufferLow", "{server}",
 			    "refuses requests of {bytes} bytes: batches will break the connection",
-			    "remove -Djute.maxbuffer from the server's options: its default, 1 MB, is enough",
+			    "remove jute.maxbuffer and largeRequestMaxBytes from the server's options: their defaults are enough",
 			    .values = { SERVER(server), NUMBER("bytes", REQUEST_BYTES_MAX) });
 	}
 
@@ -378,6 +380,11 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 		REPORT(checker, LEVEL_WARNING, "DataLarge", "{server}", "the tree has {megabytes} MB",
 		    "delete data that is no longer needed, and check -Xmx of the server",
 		    .values = { SERVER(server), NUMBER("megabytes", server->data_bytes >> 20) });
+	if (server->disk_bytes > LOGS_LARGE)
+		REPORT(checker, LEVEL_NOTE, "LogsLarge", "{server}",
+		    "has {gigabytes} GB of transaction logs and snapshots, and stops if its disk becomes full",
+		    "set autopurge.purgeInterval and snapSizeLimitInKb in its zoo.cfg; see zkq-install(7)",
+		    .values = { SERVER(server), NUMBER("gigabytes", server->disk_bytes >> 30) });
 	if (server->max_files > 0 && server->open_files * 10 > server->max_files * 8)
 		REPORT(checker, LEVEL_WARNING, "FileDescriptorsLow", "{server}",
 		    "{open} of {max} file descriptors are used",

@@ -58,6 +58,7 @@ parse_server(struct arena *arena, const struct four_letter_server *response, str
 		.tick_ms = UNKNOWN,
 		.sync_limit = UNKNOWN,
 		.max_connections = UNKNOWN,
+		.disk_bytes = UNKNOWN,
 		.data_bytes = UNKNOWN,
 		.slow_syncs = UNKNOWN,
 		.open_files = UNKNOWN,
@@ -344,6 +345,8 @@ run_doctor(struct zkq_call *call, const json_t *request)
 		json_object_clear(call->error);
 	int error = examine_cluster(&doctor);
 	call_restore_tree_check(call);
+	if (error == ZKQ_OK && doctor.facts.key)
+		doctor.facts.server_without_acls = call_find_server_without_acls(call);
 	if (error == ZKQ_OK)
 		probe_quorum_ports(&doctor);
 	if (error == ZKQ_OK)

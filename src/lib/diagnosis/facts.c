@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define KEEPER "ClickHouse Keeper version: v"
 
@@ -74,6 +75,8 @@ facts_read_conf(struct fact_server *server, const char *text)
 	server->tick_ms = number_of(text, "tickTime=");
 	server->sync_limit = number_of(text, "syncLimit=");
 	server->max_connections = number_of(text, "maxClientCnxns=");
+	/* The two directories are usually the same, and some versions of ZooKeeper exchange their sizes. */
+	server->disk_bytes = MAX(number_of(text, "dataLogSize="), number_of(text, "dataDirSize="));
 	/* This is the directory in zoo_sample.cfg and in Debian's package. Others below /tmp were chosen on purpose. */
 	server->in_tmp = strstr(text, "dataDir=/tmp/zookeeper/") || strstr(text, "dataLogDir=/tmp/zookeeper/");
 }

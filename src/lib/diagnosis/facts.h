@@ -38,6 +38,7 @@ struct fact_server {
 	double latency_avg_ms;
 	int64_t outstanding;
 	int64_t tick_ms, sync_limit, max_connections;          /* from conf */
+	int64_t disk_bytes;                                    /* of transaction logs and snapshots; from conf */
 	bool in_tmp;                                           /* the data is in /tmp, where a reboot removes it */
 	int64_t data_bytes, slow_syncs, open_files, max_files; /* from mntr */
 	bool large_known, large_ok;                            /* whether it accepts requests of 900 kB */
@@ -89,7 +90,8 @@ struct facts {
 	int ignored_keys;           /* access keys that this client has not loaded, because it has too many */
 	bool limited;               /* this client has no admin key */
 	enum tree_trust trust;
-	const char *open_path; /* the highest part of the tree that every client may change, or NULL */
+	const char *server_without_acls; /* a server that has let a client without a key read a protected znode */
+	const char *open_path;           /* the highest part of the tree that every client may change, or NULL */
 	/* in a tree with access keys: znodes that a client without a key may have changed, or that we cannot read */
 	struct fact_znodes untrusted;
 	struct fact_znodes exposed; /* in such a tree: other znodes that a client without the right key can read */

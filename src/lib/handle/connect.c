@@ -8,11 +8,13 @@
 
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/duration.h"
 #include "lib/handle/error.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
+#include "zk/acl_probe.h"
 #include "zk/four_letter.h"
 
 /* A connection that takes longer than this is probably failing, so the servers are probed, for at most as long. */
@@ -40,6 +42,32 @@ call_probe(struct zkq_call *call, probe_fn *function, const char *hosts, int tim
 
 	call_blocking(call, run_probe, &probe);
 	return probe.result;
+}
+
+struct acl_probe {
+	const struct zkq *handle;
+	char *server;
+};
+
+static void
+run_acl_probe(void *context)
+{
+	struct acl_probe *probe = context;
+
+	probe->server = acl_probe_servers(probe->handle->hosts, probe->handle->root);
+}
+
+const char *
+call_find_server_without_acls(struct zkq_call *call)
+{
+	struct acl_probe probe = { .handle = call->handle };
+
+	call_blocking(call, run_acl_probe, &probe);
+
+	const char *server = arena_string(&call->arena, probe.server);
+
+	free(probe.server);
+	return server;
 }
 
 /* Records why no server answers. Returns true if every server refuses connections or does not exist. */

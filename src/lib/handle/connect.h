@@ -44,3 +44,5 @@ typedef struct four_letter *probe_fn(const char *hosts, int timeout_ms);
 struct four_letter *call_probe(struct zkq_call *call, probe_fn *function, const char *hosts, int timeout_ms);
 /* Returns the key files of the handle's user as they are now. Release them with key_files_free(). */
 struct key_files call_find_key_files(const struct zkq_call *call);
+/* Returns the result of acl_probe_servers() for the tree of the handle, in the arena of the call. Blocks. */
+const char *call_find_server_without_acls(struct zkq_call *call);

@@ -248,6 +248,7 @@ class Cluster:
         self.worker_session_s = self.session_s if short_timeouts or lost_after_s else DEFAULT_SESSION_S
         self.lost_after_s = lost_after_s or (LOST_AFTER_S if short_timeouts else DEFAULT_LOST_AFTER_S)
         self.root = root
+        self.open_options = ["--open"]  # of dispatchers and stores
         if (
             ensemble is None
             and OPTIONS.create_chroot
@@ -415,7 +416,7 @@ class Cluster:
                 "--name=" + name,
                 "--session-timeout=%gs" % self.session_s,
                 "--log-level=" + self.log_level,
-                "--open",
+                *self.open_options,
                 *extra,
             ],
             self.environment,
@@ -464,7 +465,7 @@ class Cluster:
                 "--zk=%s" % (hosts or self.ensemble.connect_string),
                 "--root=" + self.root,
                 self.objects.option,
-                "--open",
+                *self.open_options,
                 *address,
                 "--session-timeout=%gs" % self.session_s,
                 "--log-level=" + self.log_level,

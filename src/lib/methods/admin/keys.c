@@ -352,6 +352,8 @@ list_keys(struct zkq_call *call, const json_t *request)
 		acl_load_keys(&sweep.keys, &record.root, call->handle->auth);
 	if (sweep.keys.count && get_bool(request, "daemons"))
 		error = key_daemons_read(call, &daemons);
+	if (sweep.keys.count && get_bool(request, "check_servers"))
+		put_string(call->reply, "server_without_acls", call_find_server_without_acls(call));
 	for (int i = 0; error == ZKQ_OK && i < sweep.keys.count; i++) {
 		struct access_key *key = &sweep.keys.list[i];
 
@@ -384,6 +386,7 @@ const struct method method_admin_keys = {
 		{ .name = "keys", .type = PARAM_STRING },
 		{ .name = "keys_base64", .type = PARAM_STRING },
 		{ .name = "daemons", .type = PARAM_BOOLEAN },
+		{ .name = "check_servers", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = list_keys,
