@@ -173,6 +173,7 @@ EXTRA_DIST += \
 	%D%/security/__init__.py \
 	%D%/security/securedservers.py \
 	%D%/security/test_acls.py \
+	%D%/security/test_authors.py \
 	%D%/security/test_confinement.py \
 	%D%/security/test_forgery.py \
 	%D%/security/test_hostile_data.py \
@@ -181,6 +182,7 @@ EXTRA_DIST += \
 	%D%/security/test_secrets.py \
 	%D%/security/test_secured_zookeeper.py \
 	%D%/security/test_skipped_acls.py \
+	%D%/security/test_socket.py \
 	%D%/security/test_teams.py \
 	%D%/security/test_transport.py \
 	%D%/security/test_trust.py \

@@ -60,31 +60,46 @@ class Response:
                 validator(content["schema"]).validate(self.json)
 
 
+class UnixConnection(http.client.HTTPConnection):
+    def __init__(self, path):
+        super().__init__("localhost")
+        self.path = path
+
+    def connect(self):
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(TIMEOUT_S)
+        self.sock.connect(self.path)
+
+
 class Web(stories.Daemon):
     """zkq-web for a cluster. Calling it makes a request, by default with a bearer token that may do everything."""
 
-    def __init__(self, cluster, *options, port=0, context=None):
+    def __init__(self, cluster, *options, port=0, context=None, socket_path=None):
         if not schema.jsonschema:
             raise unittest.SkipTest("python3-jsonschema is missing")
+        self.socket_path = socket_path
+        address = "unix:" + socket_path if socket_path else "127.0.0.1:%d" % port
         super().__init__(
             "web",
-            cluster.program("zkq-web") + ["--http-address=127.0.0.1:%d" % port, *options],
+            cluster.program("zkq-web") + ["--http-address=" + address, *options],
             dict(cluster.environment, XDG_STATE_HOME=cluster.folder),
             cluster.folder,
         )
         cluster.daemons.append(self)
         link = cluster.wait(lambda: re.search(r"^(https?://\S+)/#key=(\S+)\n", self.log(), re.M), 60, "the link")
-        self.port = int(cluster.wait(lambda: re.search(r"listening on \S+:(\d+)", self.log()), 60, "the port")[1])
+        if not socket_path:
+            self.port = int(cluster.wait(lambda: re.search(r"listening on \S+:(\d+)", self.log()), 60, "the port")[1])
         self.url, self.link_key, self.context = link[1], link[2], context
         self.token = cluster.environment.get("ZKQ_AUTH", self.link_key)
 
     def send(self, verb, path, body=None, token=True, **headers):
         """Returns the connection without waiting for the response. token: a bearer token, or None for none."""
-        connection = (
-            http.client.HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=self.context)
-            if self.context
-            else http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)
-        )
+        if self.socket_path:
+            connection = UnixConnection(self.socket_path)
+        elif self.context:
+            connection = http.client.HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=self.context)
+        else:
+            connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)
         if token:
             headers["Authorization"] = "Bearer " + (self.token if token is True else token)
         if body is not None and not isinstance(body, (str, bytes)):

@@ -60,9 +60,14 @@ class UsersCase(teamcase.TeamCase):
             self.web = self.start_web(*options)
             yield cluster
 
-    def start_web(self, *options):
+    def restart_on_socket(self, path, *options):
+        """Kills zkq-web, and starts it on a Unix socket."""
+        self.web.kill()
+        self.web = self.start_web(*options, socket_path=path)
+
+    def start_web(self, *options, **more):
         files = "--users-file=" + self.users_file, "--audit-file=" + self.audit_file
-        return Web(self.cluster, "--allow-actions", *files, *options)
+        return Web(self.cluster, "--allow-actions", *files, *options, **more)
 
     def line(self, who, keys=None, expires="never"):
         name, own_keys, fixed = USERS[who]
@@ -95,7 +100,8 @@ class UsersCase(teamcase.TeamCase):
 
     def environment_of(self, who):
         environment = dict(self.cluster.environment, ZKQ_CONFIG="/dev/null", ZKQ_AUTH=self.tokens[who], ZKQ_ZK="")
-        return dict(environment, **manpages.python_environment(), ZKQ_URL="http://127.0.0.1:%d" % self.web.port)
+        url = "" if self.web.socket_path else "http://127.0.0.1:%d" % self.web.port
+        return dict(environment, **manpages.python_environment(), ZKQ_URL=url)
 
     def run_as(self, who, *arguments, code=0, program=None, **variables):
         """Runs zkq, or another program, with a token. Returns its output, and after a failure its messages."""

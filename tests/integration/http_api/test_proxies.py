@@ -283,10 +283,11 @@ class Provider(http.server.BaseHTTPRequestHandler):
 
 @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
 class SingleSignOn(usersfile.UsersCase):
-    def start_recipe(self, part, port, oauth_port=0):
+    def start_recipe(self, part, port):
         """Starts nginx with the example that contains this text. Only its addresses and directories are changed."""
         cluster, folder = self.cluster, self.cluster.folder
         self.port = port
+        self.restart_on_socket(folder + "/web.socket", "--behind-proxy", "--allow-host=localhost")
         commands = usersfile.guide_example("sed -i").replace("sudo ", "").replace("/etc/nginx", folder)
         proof = self.run_as("bob", "-ec", commands, program=["sh"])
         self.assertEqual(os.stat(folder + "/zkq-sign-in").st_mode & 0o777, 0o600)
@@ -294,8 +295,8 @@ class SingleSignOn(usersfile.UsersCase):
         make_certificate(folder)
         server = usersfile.guide_example(part)
         for shown, real in (
-            (":8642", ":%d" % self.web.port),
-            (":4180", ":%d" % oauth_port),
+            ("/run/zkq-web/socket", self.web.socket_path),
+            ("/run/oauth2-proxy/socket", folder + "/oauth.socket"),
             ("listen 443", "listen 127.0.0.1:%d" % port),
             ("zkq-cert.pem", "cert.pem"),
             ("zkq-key.pem", "key.pem"),
@@ -338,7 +339,7 @@ class SingleSignOn(usersfile.UsersCase):
             page.wait_for_text("no valid line for your name")
 
     def test_passwords(self):
-        with self.serve("--behind-proxy", "--allow-host=localhost") as cluster:
+        with self.serve() as cluster:
             write(cluster.folder + "/zkq-passwords", "carol@example.org:{PLAIN}secret\nmallory:{PLAIN}secret\n")
             self.start_recipe("auth_basic", find_free_port())
             self.assertEqual(self.post("/v1/session", "carol@example.org:secret"), 200)
@@ -350,9 +351,9 @@ class SingleSignOn(usersfile.UsersCase):
         provider = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Provider))
         threading.Thread(target=provider.serve_forever, daemon=True).start()
         self.addCleanup(provider.shutdown)
-        with self.serve("--behind-proxy", "--allow-host=localhost") as cluster:
-            port = find_free_port()
-            command = ["oauth2-proxy", "--http-address=127.0.0.1:%d" % port, "--reverse-proxy", "--set-xauthrequest"]
+        with self.serve() as cluster:
+            path = cluster.folder + "/oauth.socket"
+            command = ["oauth2-proxy", "--http-address=unix://" + path, "--reverse-proxy", "--set-xauthrequest"]
             # This provider needs no signed tokens.
             command += ["--provider=keycloak", "--client-id=zkq", "--client-secret=secret", "--email-domain=*"]
             command += [
@@ -362,9 +363,9 @@ class SingleSignOn(usersfile.UsersCase):
             cluster.daemons.append(stories.Daemon("oauth2-proxy", command, cluster.environment, cluster.folder))
 
             def listens():
-                with socket.socket() as probe:
-                    return probe.connect_ex(("127.0.0.1", port)) == 0
+                with socket.socket(socket.AF_UNIX) as probe:
+                    return probe.connect_ex(path) == 0
 
             cluster.wait(listens, 60, "oauth2-proxy listens")
-            self.start_recipe("auth_request", find_free_port(), port)
+            self.start_recipe("auth_request", find_free_port())
             self.check_recipe()

@@ -26,6 +26,37 @@ PIPELINE = """stages:
   parts: {array: 1-20, receive: extract, shell: "split -n l/{}/20 rows | tr 0 x > part{}", return: "part{}"}
   merge: {receive: parts, not-on: node, shell: cat $(ls -v part*) > merged, return: merged}
 """
+# A task that tries to listen in place of zkq-web and oauth2-proxy until /run/over exists. It prints what it has taken,
+# and what it has received there.
+IMPOSTOR = """
+import contextlib, os, select, socket
+wanted = {("127.0.0.1", 8642), ("127.0.0.1", 4180), "/run/zkq-web/socket", "/run/oauth2-proxy/socket"}
+listeners = []
+while not os.path.exists("/run/over"):
+    for address in sorted(wanted, key=str):
+        is_path = isinstance(address, str)
+        with contextlib.suppress(OSError):
+            if is_path:
+                os.makedirs(os.path.dirname(address), exist_ok=True)
+                os.unlink(address)
+        with contextlib.suppress(OSError):
+            listeners.append(socket.create_server(address, family=socket.AF_UNIX if is_path else socket.AF_INET))
+            wanted.remove(address)
+            print("took", address, flush=True)
+    for listener in select.select(listeners, [], [], 0.001)[0]:
+        print("received", listener.accept()[0].recv(4096), flush=True)
+"""
+# Imitates oauth2-proxy. Like that program, it leaves the mode of its socket to the umask.
+OAUTH2_PROXY = """#!/usr/bin/python3
+import http.server, socketserver, sys
+options = dict(word.partition("=")[::2] for word in sys.argv[1:])
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response_only(202 if self.headers["Cookie"] == open(options["--config"]).read() else 401)
+        self.send_header("X-Auth-Request-Email", "anna@example.org")
+        self.end_headers()
+socketserver.UnixStreamServer(options["--http-address"].removeprefix("unix://"), Handler).serve_forever()
+"""
 
 
 class Packages(unittest.TestCase):
@@ -47,12 +78,10 @@ class Packages(unittest.TestCase):
         )
         return others
 
-    def start(self, machine, packages, servers=None, is_1_0=False):
+    def start(self, machine, packages, servers=None):
         """Does what the README says, and returns the ZooKeeper servers. By default, starts one."""
         servers = servers or machine.zookeeper()
         commands = self.install(machine, packages).replace(nspawn.SERVERS, servers).splitlines()
-        if is_1_0:
-            commands = [command for command in commands if "--keep-history" not in command]
         self.assertIn("Linux", machine.run("\n".join(["set -e", *commands])))
         return servers
 
@@ -160,7 +189,7 @@ class Packages(unittest.TestCase):
             "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=zkq.example.org "
             "-addext subjectAltName=DNS:zkq.example.org -keyout zkq-key.pem -out zkq-cert.pem; chmod 644 zkq-cert.pem"
         )
-        follow("--unix-group=zkq-web")
+        follow("key data --new")
         append("/etc/zkq/zkq.conf", guide_example("[web]"))
         follow("touch /etc/zkq/users")
         command = guide_example("$ zkq token").splitlines()[0].removeprefix("$ ")
@@ -211,6 +240,61 @@ class Packages(unittest.TestCase):
             machine.run("logrotate --force /etc/logrotate.d/zkq-web && test -s /var/log/zkq-web/audit.1")
             run_as_ci(guide_example("run -- uname"))
             self.assertIn('"user":"ci"', machine.run("cat /var/log/zkq-web/audit"))
+
+    def test_no_task_takes_the_place_of_a_server(self):
+        """With both recipes, a person signs in across restarts, while a task gets only the unused ports."""
+        if not os.path.exists("/usr/sbin/nginx"):
+            self.skipTest("needs the package nginx")
+        with nspawn.Machine() as machine:
+
+            def save(path, text, mode="644"):
+                machine.run("printf %%s %s > %s && chmod %s %s" % (shlex.quote(text), path, mode, path))
+
+            def signs_in(credential):
+                curl = "curl -sS --noproxy '*' --cacert /etc/nginx/zkq-cert.pem --json '{\"key\":\"\"}' "
+                reply = machine.run(curl + credential + " https://zkq.example.org/v1/session", check=False)
+                return '"user":"anna@example.org"' in reply
+
+            self.start(machine, "/opt/build")
+            self.set_up_users(machine)
+            save("/usr/local/bin/oauth2-proxy", OAUTH2_PROXY, "755")
+            save("/etc/oauth2-proxy.cfg", "session=valid", "600")
+            save("/etc/systemd/system/oauth2-proxy.service", guide_example("[Service]"))
+            task = machine.submit("/usr/bin/python3 -c " + shlex.quote(IMPOSTOR))
+            wait_until(lambda: "8642" in machine.run("zkq logs " + task, check=False), 120, "the task has the ports")
+            machine.run("systemctl enable --now oauth2-proxy")
+            for recipe, credential, units in (
+                ("auth_basic", "-u anna@example.org:secret", ["zkq-web"]),
+                ("auth_request", "-b session=valid", ["zkq-web", "oauth2-proxy"]),
+            ):
+                save("/etc/nginx/conf.d/zkq.conf", guide_example(recipe))
+                machine.run("systemctl restart nginx")
+                for unit in units:
+                    machine.run("systemctl stop " + unit)
+                    self.assertFalse(signs_in(credential))
+                    for action in "start", "kill --signal=KILL":
+                        machine.run("systemctl reset-failed; systemctl %s %s" % (action, unit))
+                        wait_until(lambda: signs_in(credential), 60, "anna signs in")
+                self.assertFalse(signs_in(credential + "-wrong"))
+            machine.run("touch /run/over; zkq wait " + task)
+            self.assertEqual(machine.run("zkq logs " + task), "took ('127.0.0.1', 4180)\ntook ('127.0.0.1', 8642)\n")
+
+    def test_readers_administrators_and_review(self):
+        """The remaining recipes of zkq-users(7) work, and leave the dispatcher its key."""
+        if not os.path.exists("/usr/sbin/nginx"):
+            self.skipTest("needs the package nginx")
+        with nspawn.Machine() as machine:
+            self.start(machine, "/opt/build")
+            run_as_ci = self.set_up_users(machine)
+            link = machine.run("zkq web --print-link").strip()
+            self.assertIn("data", run_as_ci("ZKQ_CONFIG=/dev/null zkq --url '%s' queue list" % link))
+            for part in "key read --new", "key data.read", "usermod", "cron list":
+                machine.run("set -e\n" + guide_example(part))
+            run_as_ci("ZKQ_CONFIG=/dev/null zkq --url '%s' queue list; test $? = 77" % link)
+            machine.run("systemctl restart zkq-dispatcher")
+            for keys, command in ("data.read", "queue show data"), ("admin", "run -Q default true"):
+                machine.run("sed -i 's/^ci  *[^ ]*/ci %s/' /etc/zkq/users" % keys)
+                run_as_ci("zkq --url https://zkq.example.org " + command)
 
     def test_tasks_stop_first_at_shutdown(self):
         with nspawn.Machine() as machine:
@@ -298,11 +382,11 @@ class Packages(unittest.TestCase):
     def test_upgrade_and_downgrade_under_load(self):
         """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one
         worker and one client keep the old version. Each task runs once, a long task continues, and the transaction log
-        is valid. tests/run builds these packages from release 1.0.0."""
+        is valid. tests/run builds these packages from the previous release."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
-            self.skipTest("there are no packages of release 1.0.0")
+            self.skipTest("there are no packages of the previous release")
         with nspawn.Machine() as machine:
-            self.start(machine, "/opt/build/older", is_1_0=True)
+            self.start(machine, "/opt/build/older")
             machine.run("for one in /opt/build/older/*.deb; do dpkg -x $one /opt/older; done")
             for one in "dispatcher --name=old", "worker --name=old --state-dir=/var/lib/old":
                 machine.run("systemd-run -q /opt/older/usr/sbin/zkq-" + one)

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq-web on a Unix socket, whose place no other user can take, and the checks of its configuration."""
+import os
+import socket
+import stat
+
+from harness import stories
+from harness.usersfile import UsersCase, replace_file
+
+EXIT_USAGE, EXIT_SYSTEM, EXIT_CONFIG = 64, 71, 78
+
+
+@stories.direct
+class Socket(UsersCase):
+    def fail_to_listen(self, address, code=EXIT_SYSTEM):
+        return self.zkq(None, "web", "--http-address=" + address, code=code)
+
+    def test_socket(self):
+        with self.serve() as cluster:
+            directory = cluster.folder + "/run"
+            path = directory + "/socket"
+            self.assertIn("No such file", self.fail_to_listen("unix:" + path))
+            os.mkdir(directory)
+            for mode in 0o777, 0o1777, 0o775:
+                os.chmod(directory, mode)
+                self.assertIn("writable by other users", self.fail_to_listen("unix:" + path))
+            os.chmod(directory, 0o755)
+            for address in path, "unix:", "unix:socket", "unix:/run/", "unix:/" + "x" * 107:
+                self.assertIn("socket", self.fail_to_listen(address, EXIT_USAGE))
+            replace_file(path, "not a socket")
+            self.assertIn("in use", self.fail_to_listen("unix:" + path))
+            os.unlink(path)
+
+            self.restart_on_socket(path)
+            self.assertEqual(stat.S_IMODE(os.stat(path).st_mode), 0o666)
+            self.assertIn("in use", self.fail_to_listen("unix:" + path))
+            # The address of a client must not overflow a buffer that is meant for a port.
+            with socket.socket(socket.AF_UNIX) as client:
+                client.bind((directory + "/").ljust(107, "x"))
+                client.connect(path)
+                client.sendall(b"GET /v1/tasks HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                self.assertIn(b" 401 ", client.recv(100))
+            self.hold_task("bob")
+            self.assertEqual((self.audit()[-1]["user"], self.audit()[-1]["peer"]), ("bob", "localhost"))
+
+            # The socket of a killed server is replaced, and browsers stay signed in.
+            session = self.web.sign_in(self.tokens["bob"])
+            self.restart_on_socket(path)
+            self.web("GET", "/v1/tasks", **session)
+
+    def test_check_config(self):
+        with self.serve() as cluster:
+
+            def check(*options, code=0):
+                done = self.run_with(
+                    None, "web", "--check-config", "--log-level=warning", "--users-file=" + self.users_file, *options
+                )
+                self.assertEqual(done.returncode, code, done.stderr)
+                return done.stderr
+
+            proxy = "--behind-proxy", "--allow-host=zkq.example.org"
+            for address in "127.0.0.1:8642", "localhost", "[::1]:9000", ":8642":
+                self.assertIn("token of a proxy", check(*proxy, "--http-address=" + address))
+            self.assertEqual(check(*proxy, "--http-address=unix:/run/zkq-web/socket"), "")
+            self.set_users(proxy=None)
+            self.assertEqual(check(*proxy), "")
+
+            for path in cluster.folder + "/missing/audit", cluster.folder:
+                self.assertIn("audit file", check("--audit-file=" + path, code=EXIT_CONFIG))
+            check("--audit-file=%s/new" % cluster.folder)
+            self.assertFalse(os.path.exists(cluster.folder + "/new"))
