@@ -45,6 +45,13 @@ struct raw_request {
 	int op_count;
 };
 
+/* Returns how much of OPERATIONS_IN_FLIGHT_MAX a request takes. */
+static inline int
+raw_count_operations(const struct raw_request *raw)
+{
+	return raw->kind == REQ_MULTI ? raw->op_count : 1;
+}
+
 struct raw_result {
 	enum rc rc;
 	const char *created; /* CREATE with RC_OK: the full path of the new znode */

@@ -121,9 +121,10 @@ void zk_dispatch(struct zk *zk);
 #define ZK_DISPATCH_MS 100  /* likewise, because a reply such as a block of a job can take long to decode */
 
 /*
- * Queues a copy of a request. Requests are sent in order, with at most REQUESTS_IN_FLIGHT_MAX outstanding. The reply is
- * RC_NOTSENT if there is no connection or the server throttled the request, and RC_INVALID if the request is too large
- * or malformed. Replies always come from a later zk_dispatch(), never from zk_send() itself.
+ * Queues a copy of a request. Requests are sent in order, with at most OPERATIONS_IN_FLIGHT_MAX operations outstanding;
+ * a larger transaction is sent alone. The reply is RC_NOTSENT if there is no connection or the server throttled the
+ * request, and RC_INVALID if the request is too large or malformed. Replies always come from a later zk_dispatch(),
+ * never from zk_send() itself.
  */
 void zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw);
 /* Returns whether the session has a connection. Only tests ask; the programs follow the events of the session. */

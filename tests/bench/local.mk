@@ -26,4 +26,5 @@ EXTRA_DIST += \
 	%D%/verdict.py \
 	%D%/verdicttest.py \
 	%D%/wide.py \
+	%D%/window.py \
 	%D%/year.py

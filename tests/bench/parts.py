@@ -22,6 +22,7 @@ import timings
 import wide
 from arena import NOOP, Arena, order, processor_share, read_line, resident, stories, wait_until
 from verdict import HIGHER, LOWER
+from window import OPERATIONS_IN_FLIGHT_MAX, OperationCounter
 
 DEPTHS = 1000, 10000, 100000, 1000000  # so many tasks wait
 WIDTHS = 1, 10, 100, 1000  # so many workers serve
@@ -105,9 +106,27 @@ def latency(table, quick):
                     )
 
 
+def count_operations_in_flight():
+    """Submits, runs and removes tasks through a proxy, whose delay lets each session fill its window."""
+    with Arena() as arena:
+        for daemon in arena.daemons:
+            daemon.terminate()
+        arena.daemons.clear()
+        host, port = arena.environment["ZKQ_ZK"].split(":")
+        counter = OperationCounter((host, int(port)))
+        counter.delay(0.01, "up")
+        arena.environment["ZKQ_ZK"] = counter.endpoint
+        arena.dispatcher("d1")
+        arena.worker("w1")
+        arena.ready(1)
+        arena.configure(retain_count=1000)
+        arena.load("tasks", 50000, *BATCHES, NOOP, 0)
+    return counter
+
+
 def neighbour(table, quick):
     """Somebody else's single creates and reads, 100 a second, while we run at full speed, and while plain multis make
-    the same number of requests and writes."""
+    the same number of requests and writes. These latencies depend on the machine, so only a count is judged."""
     found = {"alone": [], "tasks": [], "raw": []}
     look = ("sync", 300 if quick else 600, 10)
     with Arena() as arena:
@@ -130,7 +149,9 @@ def neighbour(table, quick):
         table.add("p99 of a %s alone" % what, times["alone"], "ms")
         table.add("p99 of a %s beside as many raw operations" % what, times["raw"], "ms")
         table.add("p99 of a %s beside tasks at full speed" % what, times["tasks"], "ms")
-        table.ratio(what + " beside tasks ÷ beside raw operations", times["tasks"] / times["raw"], LOWER, 3)
+    counter = count_operations_in_flight()
+    table.add("operations of one session in flight", counter.peak, most=OPERATIONS_IN_FLIGHT_MAX, counted=True)
+    table.add("operations of the largest transaction", counter.largest)
 
 
 # ---- many wait ----

@@ -353,8 +353,8 @@ server_comes_back(void)
 		send_raw(client, &(struct raw_request){ .kind = REQ_GET, .path = "/" });
 	UNTIL(client, client->answered == client->sent);
 	CHECK(client->unknown_at_loss == 0);
-	CHECK(client->by_rc[RC_UNKNOWN] == REQUESTS_IN_FLIGHT_MAX &&
-	    client->by_rc[RC_NOTSENT] == 700 - REQUESTS_IN_FLIGHT_MAX);
+	CHECK(client->by_rc[RC_UNKNOWN] == OPERATIONS_IN_FLIGHT_MAX &&
+	    client->by_rc[RC_NOTSENT] == 700 - OPERATIONS_IN_FLIGHT_MAX);
 	CHECK(ask_read(client, REQ_GET, "/", false) == RC_NOTSENT);
 	CHECK(strcmp(client->states, "CD") == 0);
 	server_kill(server);

@@ -96,6 +96,42 @@ request_size(const struct raw_request *request)
 	return size;
 }
 
+static void
+transmit(struct conn *conn, struct call *call)
+{
+	struct ensemble *ensemble = conn->ensemble;
+
+	if (conn->up && call->request.kind == REQ_MULTI && loses(ensemble, ensemble->conf.lose_request_ppm))
+		conn_break(conn);
+	if (conn->up && call->mishap.kind == MISHAP_CUT_BEFORE)
+		conn_break(conn);
+	if (!conn->up || conn->dark & DARK_UP)
+		return;
+	call->refs++;
+	send_up(conn, call);
+}
+
+void
+client_send_queued(struct client *client)
+{
+	struct call *call;
+
+	while ((call = client->queued) && client->connected && client->conn) {
+		const int operations = raw_count_operations(&call->request);
+
+		if (call->is_queued && client->operations_in_flight > 0 &&
+		    client->operations_in_flight + operations > OPERATIONS_IN_FLIGHT_MAX)
+			return;
+		client->queued = call->next_out;
+		if (!call->is_queued)
+			continue; /* it is about to be refused */
+		call->is_queued = false;
+		call->operations = operations;
+		client->operations_in_flight += operations;
+		transmit(call->conn, call);
+	}
+}
+
 void
 client_send(struct client *client, uint64_t cookie, const struct raw_request *request)
 {
@@ -121,15 +157,11 @@ client_send(struct client *client, uint64_t cookie, const struct raw_request *re
 		agenda_at(ensemble->agenda, ensemble->agenda->now_us + 1, not_sent, client, call, too_large);
 		return;
 	}
-	if (conn->up && request->kind == REQ_MULTI && loses(ensemble, ensemble->conf.lose_request_ppm))
-		conn_break(conn);
-	if (conn->up && call->mishap.kind == MISHAP_CUT_BEFORE)
-		conn_break(conn);
-	if (!conn->up || conn->dark & DARK_UP) {
-		call_drop(ensemble, call);
-		return;
-	}
-	send_up(conn, call);
+	call->refs = 1;
+	call->is_queued = true;
+	if (!client->queued)
+		client->queued = call;
+	client_send_queued(client);
 }
 
 void
@@ -322,8 +354,8 @@ forget_outstanding(struct client *client)
 		client->out->answered = true;
 		call_drop(client->ensemble, client->out);
 	}
-	client->out_last = NULL;
-	client->out_count = 0;
+	client->out_last = client->queued = NULL;
+	client->out_count = client->operations_in_flight = 0;
 }
 
 void

@@ -36,6 +36,8 @@ struct call {
 	struct mishap mishap;
 	bool is_close;     /* end of the session, no reply */
 	bool decided;      /* a write or sync has its place in the order */
+	bool is_queued;    /* client: it waits for room in the window */
+	int operations;    /* client: its part of operations_in_flight */
 	bool answered;     /* client: outcome delivered */
 	int64_t zxid;      /* of that place */
 	bool forwarded;    /* a write or sync is on its way to the order */
@@ -129,6 +131,8 @@ struct client {
 	struct mishap mishap; /* of the next request */
 	struct call *out, *out_last;
 	int out_count;
+	struct call *queued; /* the first of them that waits for room in the window, or NULL */
+	int operations_in_flight;
 	struct local *locals[64];
 	struct client *next;
 };
@@ -205,6 +209,8 @@ void watch_add(struct conn *conn, enum watch_type type, const char *path);
 void watch_remove(struct watch *watch);
 void locals_clear(struct client *client);
 /* Takes call from the list of outstanding ones and tells its owner; drops the client's reference. */
+/* Sends the queued calls for which the window has room, as zk_send() does. */
+void client_send_queued(struct client *client);
 void call_complete(struct client *client, struct call *call, const struct raw_reply *reply);
 /* Whether the client's process is stopped: then function is called when it goes on. */
 bool client_hold(struct client *client, agenda_fn *function, void *context, void *object, uint64_t arg);

@@ -111,6 +111,10 @@ locals_clear(struct client *client)
 void
 call_complete(struct client *client, struct call *call, const struct raw_reply *reply)
 {
+	static const struct raw_reply not_sent = { .rc = RC_NOTSENT, .failed_op = -1 };
+
+	if (client->queued == call)
+		client->queued = call->next_out;
 	if (call->prev_out)
 		call->prev_out->next_out = call->next_out;
 	else
@@ -120,10 +124,12 @@ call_complete(struct client *client, struct call *call, const struct raw_reply *
 	else
 		client->out_last = call->prev_out;
 	client->out_count--;
+	client->operations_in_flight -= call->operations;
 	call->answered = true;
 	client->was_applied = call->decided && call_is_write(call) && call->reply.rc == RC_OK;
-	client->callbacks.reply(client->context, call->cookie, reply);
+	client->callbacks.reply(client->context, call->cookie, call->is_queued ? &not_sent : reply);
 	call_drop(client->ensemble, call);
+	client_send_queued(client);
 }
 
 static void

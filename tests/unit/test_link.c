@@ -20,8 +20,8 @@
 #include "zk/session.h"
 
 #define SESSION_MS 4000
-#define LONG_MS 600000                     /* by then everything has come back */
-#define MANY (REQUESTS_IN_FLIGHT_MAX + 20) /* some wait for the window */
+#define LONG_MS 600000                       /* by then everything has come back */
+#define MANY (OPERATIONS_IN_FLIGHT_MAX + 20) /* some wait for the window */
 
 /* ---- the system, as played ---- */
 

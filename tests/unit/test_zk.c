@@ -558,12 +558,12 @@ END_TEST
 START_TEST(requests_in_flight_are_limited)
 {
 	begin();
-	for (int i = 0; i < REQUESTS_IN_FLIGHT_MAX + 3; i++)
+	for (int i = 0; i < OPERATIONS_IN_FLIGHT_MAX + 3; i++)
 		send_get();
-	ck_assert_int_eq(out_count, REQUESTS_IN_FLIGHT_MAX);
+	ck_assert_int_eq(out_count, OPERATIONS_IN_FLIGHT_MAX);
 	answer(RC_OK);
 	expect("o");
-	ck_assert_int_eq(out_count, REQUESTS_IN_FLIGHT_MAX); /* the next one went out */
+	ck_assert_int_eq(out_count, OPERATIONS_IN_FLIGHT_MAX); /* the next one went out */
 	say_state(SESSION_DISCONNECTED, 0);
 	expect("Dnn");
 	say_state(SESSION_CONNECTED, 1);
@@ -584,6 +584,36 @@ START_TEST(requests_in_flight_are_limited)
 		settle();
 	}
 	end("oooooooooooooooooooo");
+}
+END_TEST
+
+static void
+send_deletions(int count)
+{
+	static struct raw_op ops[OPERATIONS_IN_FLIGHT_MAX + 1];
+
+	for (int i = 0; i < count; i++)
+		ops[i] = (struct raw_op){ .kind = OP_DELETE, .path = "/x" };
+	zk_send(zk, (uint64_t)sent++, &(struct raw_request){ .kind = REQ_MULTI, .ops = ops, .op_count = count });
+}
+
+START_TEST(operations_in_flight_are_limited)
+{
+	/* The third request waits for the first. The fourth exceeds the window, so it is sent alone. */
+	static const int requests_in_flight[] = { 2, 2, 1, 1, 1 };
+
+	begin();
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX / 2);
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX / 2);
+	send_get();
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX + 1);
+	send_get();
+	for (size_t i = 0; i < sizeof requests_in_flight / sizeof *requests_in_flight; i++) {
+		ck_assert_int_eq(out_count, requests_in_flight[i]);
+		answer(RC_OK);
+		settle();
+	}
+	end("ooooo");
 }
 END_TEST
 
@@ -613,7 +643,7 @@ END_TEST
 START_TEST(freed_with_requests)
 {
 	begin();
-	for (int i = 0; i < REQUESTS_IN_FLIGHT_MAX + 2; i++)
+	for (int i = 0; i < OPERATIONS_IN_FLIGHT_MAX + 2; i++)
 		send_get();
 	answer(RC_OK);
 	trace[0] = '\0';
@@ -621,8 +651,8 @@ START_TEST(freed_with_requests)
 	ck_assert_int_eq(answered, sent);
 	ck_assert_uint_eq(strlen(trace), (size_t)sent);
 	ck_assert_uint_eq(strspn(trace, "o"), 1);
-	ck_assert_uint_eq(strspn(trace + 1, "u"), REQUESTS_IN_FLIGHT_MAX - 1);
-	ck_assert_str_eq(trace + REQUESTS_IN_FLIGHT_MAX, "nn");
+	ck_assert_uint_eq(strspn(trace + 1, "u"), OPERATIONS_IN_FLIGHT_MAX - 1);
+	ck_assert_str_eq(trace + OPERATIONS_IN_FLIGHT_MAX, "nn");
 }
 END_TEST
 
@@ -955,6 +985,7 @@ main(void)
 	tcase_add_test(cases, a_connection_that_is_never_announced);
 	tcase_add_test(cases, half_sent);
 	tcase_add_test(cases, requests_in_flight_are_limited);
+	tcase_add_test(cases, operations_in_flight_are_limited);
 	tcase_add_test(cases, dispatch_is_bounded);
 	tcase_add_test(cases, creates_wait_for_the_keys);
 	tcase_add_test(cases, new_root_is_refused_only_at_the_second_check);

@@ -10,7 +10,7 @@
 
 #include "core/tree/tree.h"
 
-#define READS_IN_FLIGHT_MAX 128 /* per dispatcher; leaves most of REQUESTS_IN_FLIGHT_MAX to transactions */
+#define READS_IN_FLIGHT_MAX 128 /* per dispatcher; leaves most of OPERATIONS_IN_FLIGHT_MAX to transactions */
 #define LATE_READS_MAX 16       /* limit for low-priority reads, of which a new leader may have thousands */
 
 /* Callback for a conclusive reply, which may be an error. The callback may free the read. */

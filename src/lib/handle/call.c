@@ -30,7 +30,7 @@
 /* Short compared with the reading that call_wait_turn() waits for. */
 #define TURN_POLL_MS 10
 /* This many busy calls saturate the connection. Further ones are queued, which takes far less memory. */
-#define BUSY_CALLS_MAX REQUESTS_IN_FLIGHT_MAX
+#define BUSY_CALLS_MAX OPERATIONS_IN_FLIGHT_MAX
 /* A call computes for this long at a time, which is long compared with a turn of the event loop. */
 #define SLICE_MS 2
 /* After this long, a dispatch resumes no more calls, so that a burst on one handle does not delay other handles. */
