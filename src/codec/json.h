@@ -149,7 +149,7 @@ const char *task_label(const struct task_spec *spec);
  * truncated. Words are quoted as for a shell; a shell text is shown as it is. Returns NULL if there is no command.
  */
 const char *task_command(struct arena *arena, const struct task_spec *spec);
-/* Returns the borrowed name under which zkq-web has authenticated the submitter of a task, or NULL. task may be NULL. */
+/* Returns the borrowed name under which zkq-web has authenticated the submitter of a task, or NULL. */
 const char *task_find_person(const struct json_t *task);
 /* Returns NULL, or a static message if the text is not a valid pattern of the field "return". */
 const char *task_return_error(struct arena *arena, const char *pattern);

@@ -190,6 +190,11 @@ read_all_keys(const struct key_file *admin)
 
 /* ---- init ---- */
 
+#define ACLS_IGNORED \
+	"the ZooKeeper server %s ignores ACLs, so the keys protect nothing, and any client can run commands on the " \
+	"workers; remove skipACL from its zoo.cfg and its Java options, or accept this with \"open = yes\" for " \
+	"each daemon in zkq.conf"
+
 static int
 make_key(struct key_file *file)
 {
@@ -237,23 +242,14 @@ remove_new_keys(const struct key_file *file, const struct key_file daemons[DAEMO
 	return true;
 }
 
-/* Returns whether it has warned. The tree remains useful, once the server is corrected or with "open = yes". */
-static bool
-warn_if_acls_are_ignored(void)
+/* Returns the name of a server that ignores ACLs, or NULL. The name is valid until the next call of a method. */
+static const char *
+find_server_without_acls(void)
 {
 	json_t *reply;
 
 	cli_try("admin.keys", json_pack("{sb}", "check_servers", true), NULL, NULL, &reply);
-
-	const char *server = get_string(reply, "server_without_acls");
-
-	if (server)
-		cli_message(
-		    "warning: the ZooKeeper server %s ignores ACLs, so the keys protect nothing, and any client can run "
-		    "commands on the workers; remove skipACL from its zoo.cfg and its Java options. Until then, the daemons start "
-		    "only with \"open = yes\" in zkq.conf",
-		    server);
-	return server != NULL;
+	return get_string(reply, "server_without_acls");
 }
 
 /* An existing tree is not changed. The advice depends on which keys open it. */
@@ -289,7 +285,12 @@ print_existing_tree(const struct key_file *file, const struct key_file daemons[D
 		    "to their machines, reload them, then: zkq admin secure",
 		    settings.root, file_name(file));
 	admin_key_print("Tree  %s, unchanged: this key already grants access\n", settings.root);
-	warn_if_acls_are_ignored();
+
+	/* Setup scripts repeat this command, and must not begin to fail for a cluster that runs with "open = yes". */
+	const char *server = find_server_without_acls();
+
+	if (server)
+		cli_message("warning: " ACLS_IGNORED, server);
 	return 0;
 }
 
@@ -304,11 +305,13 @@ init_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS
 	if (error == ZKQ_EEXIST)
 		return print_existing_tree(file, daemons);
 	if (error == ZKQ_OK) {
-		const char *who = daemons[0].path ? "only these keys grant" : "only this key grants";
+		const char *server = find_server_without_acls();
 
-		if (warn_if_acls_are_ignored())
-			who = "every client has";
-		admin_key_print("Tree  %s, new; %s access. It has the queue \"default\"\n", settings.root, who);
+		if (server)
+			return cli_fail(EXIT_CONFIG, "Config", NULL, true,
+			    "the tree was created, but " ACLS_IGNORED "; then run this command again", server);
+		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
+		    daemons[0].path ? "these keys grant" : "this key grants");
 		return EXIT_OK;
 	}
 

@@ -366,9 +366,8 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 		return code;
 
 	if (there && is_admin(file->name) && strcmp(group_name, default_group(file->name)) != 0)
-		cli_message(
-		    "warning: the dispatcher of the packages can read %s only if it has the group zkq; to share the key, "
-		    "keep that group and add the account to it",
+		cli_message("warning: the dispatcher of the packages can read %s only if it has the group zkq; "
+			    "to share the key, keep that group and add the account to it",
 		    file->path);
 
 	/* The temporary name contains a dot, so it is never mistaken for a key file. */

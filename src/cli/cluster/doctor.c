@@ -125,14 +125,21 @@ print_finding(const json_t *finding, int others)
 	wrap_end();
 }
 
-/* Without --verbose, prints only warnings and errors, and removes their repetitions from findings. */
+/* Large logs are only a note, because zkq does not know the size of the disk. A full disk stops the server, though. */
+static bool
+is_important(const json_t *finding)
+{
+	return !has_any(finding, "level", "ok note") || has_string(finding, "code", "LogsLarge");
+}
+
+/* Without --verbose, prints only the important findings, and removes their repetitions from findings. */
 static void
 print_findings(json_t *findings)
 {
 	for (size_t i = 0; i < json_array_size(findings); i++) {
 		const json_t *finding = json_array_get(findings, i);
 
-		if (has_any(finding, "level", "ok note") && !settings.verbose)
+		if (!is_important(finding) && !settings.verbose)
 			continue;
 		if (has_string(finding, "code", "Access"))
 			i = print_access(findings, i);

@@ -127,7 +127,8 @@ check_trust(const struct checker *checker)
 
 	if (facts->server_without_acls)
 		REPORT(checker, LEVEL_ERROR, "AclsIgnored", "{server}",
-		    "ignores ACLs (skipACL), so any client can run commands on the workers; daemons start only with --open",
+		    "ignores ACLs (skipACL), so any client can run commands on the workers; "
+		    "daemons start only with --open",
 		    "remove skipACL from zoo.cfg and from the Java options of every server, and restart them",
 		    .values = { TEXT("server", facts->server_without_acls) });
 	if (facts->trust == TREE_FOREIGN)

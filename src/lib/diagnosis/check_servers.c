@@ -345,7 +345,8 @@ check_requests(const struct checker *checker)
 		else
 			REPORT(checker, LEVEL_ERROR, "MaxBufferLow", "{server}",
 			    "refuses requests of {bytes} bytes: batches will break the connection",
-			    "remove jute.maxbuffer and largeRequestMaxBytes from the server's options: their defaults are enough",
+			    "remove jute.maxbuffer and largeRequestMaxBytes from the server's options: "
+			    "their defaults are enough",
 			    .values = { SERVER(server), NUMBER("bytes", REQUEST_BYTES_MAX) });
 	}
 

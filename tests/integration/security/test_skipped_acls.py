@@ -62,5 +62,5 @@ class SkippedAcls(teamcase.TeamCase):
             cluster.root = cluster.environment["ZKQ_ROOT"] = "/later"
             waiting = cluster.dispatcher("d5")
             cluster.wait(lambda: "no tree" in waiting.log(), 60, "the dispatcher waits")
-            self.assertIn("skipACL", self.run_with(None, "admin", "init").stderr)
+            self.assertIn("skipACL", self.zkq(None, "admin", "init", code=EXIT_CONFIG))
             self.assert_refuse([waiting])
