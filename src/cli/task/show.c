@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/size.h"
+#include "base/words.h"
 #include "cli/common/causes.h"
 #include "cli/common/selector.h"
 #include "cli/task/task_detail.h"
@@ -348,7 +349,8 @@ print_definition(const json_t *task)
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
 	/* The definition of a notification has the whole URL of its webhook. */
-	const bool is_notification = get_string(definition, "hook_of") && has_string(definition, "name", "notify");
+	const bool is_notification =
+	    get_string(definition, "hook_of") && has_prefix(get_string_or(task, "command", ""), "zkq notify ");
 
 	if (definition && !get_bool(task, "from_history") && !is_notification) {
 		task_print_definition(definition);

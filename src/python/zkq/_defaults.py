@@ -2,15 +2,19 @@
 """The default queue of a client without libzkq, by the rule of choose_queue() in src/lib/api/open.c."""
 from __future__ import annotations
 
+import contextlib
+import glob
 import os
 import re
 from pathlib import Path
+from typing import Iterator
 
 from ._errors import ConfigError, Json
 
 SYSTEM_FILE = "/etc/zkq/zkq.conf"
 NOT_QUEUES = {"read", "store", "worker"}  # the access keys of readers and daemons, like those with a dot
 TOKEN_PREFIX = "digest:token.user:limited-"  # see src/base/credential.h
+KEY_FILE_BYTES_MAX = 4096  # CREDENTIAL_SIZE there
 
 
 def find_defaults(keys: str) -> Json:
@@ -20,16 +24,33 @@ def find_defaults(keys: str) -> Json:
         "queue": configured or _find_only_queue(keys) or "default",
         "queue_configured": bool(configured),
         "has_token": any(key.startswith(TOKEN_PREFIX) for key in keys.split()),
+        "key_files": list(_find_key_files()),
     }
+
+
+def _list_configuration_files() -> list[str]:
+    if named := os.environ.get("ZKQ_CONFIG"):
+        return [named]
+    directory = os.environ.get("XDG_CONFIG_HOME", "")
+    if not os.path.isabs(directory):
+        directory = os.path.expanduser("~/.config")
+    return [os.path.join(directory, "zkq", "zkq.conf"), SYSTEM_FILE]
+
+
+def _find_key_files() -> Iterator[str]:
+    """Like key_files_find() in src/base. This client does not read them, but the user's token usually is in one."""
+    for configuration in _list_configuration_files():
+        for path in glob.glob(glob.escape(os.path.dirname(os.path.abspath(configuration))) + "/keys/*"):
+            if os.path.isfile(path):
+                with contextlib.suppress(OSError), open(path, "rb") as file:
+                    if file.read(KEY_FILE_BYTES_MAX).lstrip().startswith(b"digest:"):
+                        yield path
 
 
 def _find_configured_queue() -> str | None:
     if named := os.environ.get("ZKQ_CONFIG"):
         return _read_queue(named)
-    directory = os.environ.get("XDG_CONFIG_HOME", "")
-    if not os.path.isabs(directory):
-        directory = os.path.expanduser("~/.config")
-    for path in os.path.join(directory, "zkq", "zkq.conf"), SYSTEM_FILE:
+    for path in _list_configuration_files():
         if os.path.exists(path) and (queue := _read_queue(path)):
             return queue
     return None

@@ -7,6 +7,7 @@ import json
 from kazoo.exceptions import NoNodeError
 
 from harness import stories
+from harness.httpclient import Web
 from harness.stories import schema
 from harness.usersfile import UsersCase, new_token, proof
 from security.test_users import read_methods
@@ -180,18 +181,21 @@ class Authors(UsersCase):
             self.run_as("bob", "cron", "run", "yearly")
 
             key = "digest:" + self.secret("render")
-            for name in "ben", "carla@example.org":
-                self.web("POST", "/v1/queues/render/tasks", TASK, 201, **self.web.sign_in(key), X_Forwarded_User=name)
+            # The header of a proxy names the person only if there is no users file.
+            plain = Web(cluster, "--allow-actions", "--behind-proxy", "--allow-host=localhost")
+            for web, name in (plain, "ben"), (plain, "carla@example.org"), (self.web, "bob"):
+                web("POST", "/v1/queues/render/tasks", TASK, 201, **web.sign_in(key), X_Forwarded_User=name)
             for host in "desk", "laptop":
                 body = "C 0 %s\n" % json.dumps({"queue": "render", "tasks": [TASK]})
                 self.request(key, "/v1/calls/task.submit", body, Zkq_User="dora@" + host)
             cluster.wait(lambda: not cluster.live("render"), 60, "all tasks have ended")
 
             expected = {"alice@example.org": 2, "alice@o'neil.example": 3, "bob": 4}
-            expected.update({"ben": 1, "carla@example.org": 1, "dora": 2})
+            expected.update({"ben": 1, "carla@example.org": 1, "dora": 2, "render": 1})
             self.assertEqual(
                 {row["key"]: row["tasks"] for row in self.call("cluster.usage", by="user")["groups"]}, expected
             )
+            expected["render"] += 2  # a search for the key also finds the people who have used it
             for name, count in expected.items():
                 found = self.call("task.list", scope="all", members=True, submitter=name)["items"]
                 self.assertEqual(len(found), count, name)

@@ -9,8 +9,8 @@ from harness.usersfile import UsersCase, replace_file
 
 LIST_FILES = "find . -type f | sort"
 PYTHON_CLIENT = """
-import sys, zkq
-task = zkq.Client().submit(sys.argv[1], shell=True, send=sys.argv[2:])
+import os, sys, zkq
+task = zkq.Client(%s).submit(sys.argv[1], shell=True, send=sys.argv[2:])
 print(b"".join(task.follow()).decode(), end="")
 """
 
@@ -51,8 +51,11 @@ class KeyFiles(UsersCase):
 
             for paths, sent in (["."], "./data\n"), ([keys], ""), ([".", token], "./data\n./%s\n" % token):
                 by_command = self.run_at_home("run", *("--send=" + path for path in paths), "--shell", LIST_FILES)
-                by_python = self.run_at_home(LIST_FILES, *paths, program=["/usr/bin/python3", "-Bc", PYTHON_CLIENT])
-                for done in by_command, by_python:
+                by_python = [
+                    self.run_at_home(LIST_FILES, *paths, program=["/usr/bin/python3", "-Bc", PYTHON_CLIENT % arguments])
+                    for arguments in ("", "os.environ['ZKQ_URL'], auth=%r" % secret)
+                ]
+                for done in by_command, *by_python:
                     self.assertEqual(done.stdout, sent)
                     self.assertIn(token + ".bak was not sent", done.stderr)
                     self.assertEqual(token + " was not sent" in done.stderr, token not in paths)
