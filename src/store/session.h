@@ -60,7 +60,10 @@ bool session_is_ready(const struct session *session);
 bool session_check_token(const struct session *session, const char *token, struct store_grant *grant);
 /* Returns a new object that has the member true for the space of each existing queue. */
 json_t *session_list_spaces(const struct session *session);
-/* Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. */
+/*
+ * Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. Only versions
+ * before 1.2 begin to use such a backend.
+ */
 bool session_owns_backend(const struct session *session);
 /* Returns the id of the backend, once the session is ready. */
 const char *session_backend_id(const struct session *session);

@@ -133,6 +133,19 @@ class Cleanup(unittest.TestCase):
             self.clean()
             self.assertTrue(Client(cluster, self.store).has(b"unused"))
 
+    def test_storage_of_another_cluster_is_refused(self):
+        with self.started() as cluster:
+            self.store.terminate()
+            cluster.objects.write("id", cluster.objects.read("id").split()[0] + b" another\n")
+            store = cluster.store("s2", twin=False)
+            self.assertIn("another cluster, which can delete", " ".join(cluster.zkq("doctor").stdout.split()))
+            store.terminate()
+            cluster.zkq("admin", "reset-store").check_returncode()
+            store = cluster.store("s3", wait=False)
+            self.assertEqual(store.process.wait(120), 78)
+            self.assertIn("use an empty directory", store.log())
+            self.assertIsNone(cluster.record(stories.ROOT + "/store"))
+
     @ages_files
     def test_absent_queue_keeps_its_files(self):
         """A queue that has not been deleted, but is missing, may be about to be imported."""
