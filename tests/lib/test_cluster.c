@@ -376,6 +376,31 @@ START_TEST(queue_deletion)
 }
 END_TEST
 
+START_TEST(queue_with_records_is_not_empty)
+{
+	static const struct {
+		const char *settings, *done, *store;
+		const char *hint; /* a part of it; NULL = the queue can be removed */
+	} cases[] = {
+		{ "{\"v\":1,\"keep_history\":34560000}", "{\"v\":1}", "", "'zkq results -Q q " },
+		{ "{\"v\":1,\"keep_history\":34560000}", "", "", NULL },
+		{ "{\"v\":1}", "{\"v\":1}", "", NULL },
+		{ "{\"v\":1}", "{\"v\":1}", "{\"archived_at\":\"2026-03-01T00:00:00Z\"}", "'zkq queue set q " },
+		{ "{\"v\":1,\"keep_history\":0}", "{\"v\":1}", "{\"archived_at\":\"2026-03-01T00:00:00Z\"}", NULL },
+	};
+
+	make_queue("q", "{\"v\":1}");
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/q", cases[i].settings, 0), RC_OK);
+		ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/q/done", cases[i].done, 0), RC_OK);
+		ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/q/storekeys", cases[i].store, 0), RC_OK);
+		ck_assert_int_eq(invoke("queue.remove", "{'queue':'q','dry_run':true}"),
+		    cases[i].hint ? ZKQ_EBUSY : ZKQ_OK);
+		ck_assert(!cases[i].hint || strstr(error_member("hint"), cases[i].hint));
+	}
+}
+END_TEST
+
 static void
 cut_off_before_writing(void)
 {
@@ -398,5 +423,6 @@ main(void)
 	    worker_marked_unhealthy_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
 	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
 	    queue_max_priority_setting, manually_created_queue_is_completed, queue_pause_with_an_end,
-	    repeated_pause_does_not_undo_a_resume, queue_deletion, failed_deletion_is_not_reported_as_requested);
+	    repeated_pause_does_not_undo_a_resume, queue_deletion, queue_with_records_is_not_empty,
+	    failed_deletion_is_not_reported_as_requested);
 }
