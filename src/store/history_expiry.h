@@ -17,8 +17,9 @@ struct history_expiry {
 	struct keep_history setting; /* KEEP_HISTORY_NONE for a deleted queue */
 	int64_t now_s;               /* the current time, in seconds since 1970 */
 
-	/* From history_expiry_plan(): the modification time of the newest file that has expired; 0 = there is none. */
-	int64_t until_s;
+	/* From history_expiry_plan(): */
+	bool is_due;      /* there are files to delete */
+	int64_t until_ms; /* their tasks have ended up to this time; 0 = they have only labels */
 };
 
 /* Finds the files that have expired. There are none until the cleanups have found the same setting for a day. */

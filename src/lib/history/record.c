@@ -20,7 +20,6 @@
 
 #define BEFORE_ID "{\"v\":1,\"id\":\""
 #define BEFORE_HASH "\",\"result_hash\":\""
-#define MS_PER_DAY INT64_C(86400000)
 /* zkq writes fewer digits than this, so its numbers keep their spelling. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
 
@@ -50,7 +49,7 @@ history_hash(const char *data, size_t len, char hash[HISTORY_HASH_SIZE])
 int32_t
 history_day_of(int64_t time_ms)
 {
-	return (int32_t)MIN(MAX(time_ms, 0) / MS_PER_DAY, date_days(9999, 12, 31));
+	return (int32_t)MIN(MAX(time_ms, 0) / HISTORY_DAY_MS, date_days(9999, 12, 31));
 }
 
 /* ---- writing ---- */

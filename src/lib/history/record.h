@@ -25,6 +25,7 @@
 #define HISTORY_HASH_SIZE 17
 /* Bytes of a line, without its newline. This is twice the size of the largest znode. */
 #define HISTORY_LINE_MAX (2 << 20)
+#define HISTORY_DAY_MS INT64_C(86400000)
 /* In place of a day: the line or the file has labels. */
 #define HISTORY_LABELS (-1)
 

@@ -2,6 +2,12 @@
 """Writes files into the history of a queue, for tests that need old or damaged records."""
 import gzip
 import json
+import time
+
+
+def name_day(days_ago):
+    """Returns a past date in UTC, such as 2026-03-01."""
+    return time.strftime("%Y-%m-%d", time.gmtime(time.time() - days_ago * 86400))
 
 
 def make_line(task, day, **members):
