@@ -198,6 +198,7 @@ EXTRA_DIST += \
 	%D%/store/test_cleanup.py \
 	%D%/store/test_history_files.py \
 	%D%/store/test_history_read.py \
+	%D%/store/test_history_record.py \
 	%D%/store/test_input.py \
 	%D%/store/test_large.py \
 	%D%/store/test_output.py \

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "lib/history/file.h"
 
 #define ID "q.1.aaaaaaaaaaaa"
@@ -58,6 +59,13 @@ START_TEST(records)
 		{ "", NULL },
 		/* The largest double exceeds its range when it is rounded. */
 		{ HEAD "'state':'done','later':1.7976931348623157e308}", NULL },
+		{ HEAD "'state':'failed','task':{'name':'n','lineage':{'kept':1.7976931348623157e308}}}",
+		    "'state':'failed','task_excerpt':{'name':'n'}}" },
+		{ HEAD "'state':'failed','task':{'cpus':0.5,'needs':[-1.7976931348623157e308],'lineage':{'try':2}}}",
+		    "'state':'failed','task_excerpt':{'cpus':0.5,'lineage':{'try':2}}}" },
+		{ HEAD
+		    "'state':'failed','job':{'size':1,'data':{'stages':[{'numbers':'1','offset':1.7976931348623157e308}]}}}",
+		    "'state':'failed','job':{'size':1,'data':{}}}" },
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -76,6 +84,39 @@ START_TEST(records)
 		free(rest);
 		free(line.text);
 	}
+}
+END_TEST
+
+#define IDENTITY "'name':'n','by':'u','schedule':'s','resources':{'r':1}"
+
+START_TEST(large_parts_are_left_out)
+{
+	/* The text before and after a long string. Each begins within the definition. */
+	static const char *const places[][2] = {
+		{ "'lineage':{'kept':[", "]}}" },
+		{ "'lineage':{'first_try':", "}}" },
+		{ "'lineage':{'digests':[{'numbers':'1-99999'}],'kept':[", "]}},'job':{'size':1,'data':{}}" },
+		{ "'lineage':{'digests':[{'numbers':'1','stage':", "}]}},'job':{'size':1,'data':{}}" },
+		{ "'retry_of':", "}" },
+		{ "'removed_workers':", "}" },
+		{ "'return':[", "]}" },
+		{ "'v':1},'reason':", "" },
+		{ "'v':1},'return_spec':{'return':[", "]}" },
+		{ "'v':1},'job':{'size':1,'data':{'retry_of':", "}}" },
+	};
+	char *identity = replace_quotes(IDENTITY);
+
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+		char *result = xasprintf(HEAD "'state':'failed','task':{" IDENTITY ",%s'%20000s'%s}", places[i][0], "x",
+		    places[i][1]);
+		struct history_line line;
+
+		ck_assert_msg(make_record(result, &line) && line.len < 300 && strstr(line.text, identity), "%s",
+		    places[i][0]);
+		free(line.text);
+		free(result);
+	}
+	free(identity);
 }
 END_TEST
 
@@ -119,6 +160,7 @@ main(void)
 	TCase *tcase = tcase_create("history_record");
 
 	tcase_add_test(tcase, records);
+	tcase_add_test(tcase, large_parts_are_left_out);
 	tcase_add_test(tcase, hash_covers_the_omitted_definition);
 	tcase_add_test(tcase, file_names);
 	suite_add_tcase(suite, tcase);

@@ -8,6 +8,7 @@
 
 #include "lib/history/record.h"
 
+#include <float.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -15,6 +16,8 @@
 #include "base/members.h"
 #include "base/sha256.h"
 #include "codec/json.h"
+#include "codec/json_numbers.h"
+#include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/date.h"
 
@@ -36,6 +39,16 @@
 #define STAGE_FIELDS "numbers expand offset"
 #define STAGE_TASK_FIELDS "label name description needs needs_any final on retries priority"
 
+/*
+ * Limits in bytes for what a record takes from a definition. Records count towards no quota, and the definition of an
+ * invalid or forged task can have any contents.
+ */
+#define EXCERPT_MAX (16 * 1024)  /* without the lineage; it holds the longest item and 64 long return patterns */
+#define SHORT_PART_MAX 2048      /* more than any valid name, submitter, schedule or list of resources */
+#define LINEAGE_ROW_MAX 2048     /* for each stage of a job: its name twice, two users and two shortened lists */
+#define LINEAGE_MEMBER_MAX 48    /* for each member of a job: its number in six lists */
+#define OUTLINE_MAX (256 * 1024) /* the most that job_compile() stores of the stages */
+
 void
 history_hash(const char *data, size_t len, char hash[HISTORY_HASH_SIZE])
 {
@@ -54,18 +67,107 @@ history_day_of(int64_t time_ms)
 
 /* ---- writing ---- */
 
-static json_t *
-make_excerpt(const json_t *definition)
+/* Rounding to DUMP_FLAGS makes the largest numbers overflow, and the record could then not be parsed. */
+static bool
+has_huge_number(json_t *value)
 {
-	const json_t *lineage = json_object_get(definition, "lineage");
+	const char *key;
+	json_t *member;
+
+	EACH_ITEM (element, value)
+		if (has_huge_number(element))
+			return true;
+	json_object_foreach (value, key, member)
+		if (has_huge_number(member))
+			return true;
+	return json_real_value(value) > DBL_MAX / 2 || json_real_value(value) < -DBL_MAX / 2;
+}
+
+/* Returns the bytes of a value in a record: 0 for NULL, and SIZE_MAX if it would make the record invalid. */
+static size_t
+measure(json_t *value)
+{
+	return has_huge_number(value) ? SIZE_MAX : json_dumpb(value, NULL, 0, DUMP_FLAGS | JSON_ENCODE_ANY);
+}
+
+static void
+drop_if_larger(json_t *object, const char *key, size_t max_bytes)
+{
+	if (measure(json_object_get(object, key)) > max_bytes)
+		json_object_del(object, key);
+}
+
+/* Returns the bytes of all lists of member numbers in a value. */
+static size_t
+measure_number_lists(json_t *value)
+{
+	size_t bytes = 0;
+	const char *key;
+	json_t *member;
+
+	if (json_is_string(value))
+		return numbers_count(json_string_value(value)) > 0 ? json_string_length(value) : 0;
+	EACH_ITEM (element, value)
+		bytes += measure_number_lists(element);
+	json_object_foreach (value, key, member)
+		bytes += measure_number_lists(member);
+	return bytes;
+}
+
+/* A genuine lineage can be almost as large as a znode, so the limit depends on the table of the job's stages. */
+static size_t
+find_lineage_limit(json_t *lineage, const json_t *table)
+{
+	const size_t list_bytes = measure_number_lists(lineage);
+	size_t members = 0;
+
+	EACH_ITEM (row, table)
+		members += numbers_count(get_string(row, "numbers"));
+	return SHORT_PART_MAX + json_array_size(table) * LINEAGE_ROW_MAX +
+	    MIN(list_bytes, members * LINEAGE_MEMBER_MAX);
+}
+
+static void
+add_lineage(json_t *excerpt, const json_t *definition, bool is_job)
+{
+	const json_t *table = is_job ? member_table_of(definition) : NULL;
+	json_auto_t *lineage = copy_members(json_object(), json_object_get(definition, "lineage"), LINEAGE_FIELDS);
+
+	EACH_ITEM (row, table)
+		add_value(ensure_array(lineage, "digests"), copy_members(json_object(), row, LINEAGE_ROW_FIELDS));
+	if (json_object_size(lineage) > 0 && measure(lineage) <= find_lineage_limit(lineage, table))
+		put_value(excerpt, "lineage", json_incref(lineage));
+}
+
+/* Returns the key of the largest member that exceeds SHORT_PART_MAX, or NULL. */
+static const char *
+find_largest_part(json_t *excerpt)
+{
+	const char *key, *largest = NULL;
+	size_t largest_bytes = SHORT_PART_MAX;
+	json_t *part;
+
+	json_object_foreach (excerpt, key, part) {
+		const size_t bytes = measure(part);
+
+		if (bytes > largest_bytes) {
+			largest = key;
+			largest_bytes = bytes;
+		}
+	}
+	return largest;
+}
+
+static json_t *
+make_excerpt(const json_t *definition, bool is_job)
+{
 	json_t *excerpt = copy_members(json_object(), definition,
 	    IDENTITY_FIELDS " " MEMBER_FIELDS " " RETURN_FIELDS " " REQUEST_FIELDS);
-	json_auto_t *kept = copy_members(json_object(), lineage, LINEAGE_FIELDS);
+	const char *largest;
 
-	EACH_ITEM (row, json_object_get(lineage, "digests"))
-		add_value(ensure_array(kept, "digests"), copy_members(json_object(), row, LINEAGE_ROW_FIELDS));
-	if (json_object_size(kept) > 0)
-		put_value(excerpt, "lineage", json_incref(kept));
+	while (measure(excerpt) > EXCERPT_MAX && (largest = find_largest_part(excerpt)))
+		json_object_del(excerpt, largest);
+	add_lineage(excerpt, definition, is_job);
 	return excerpt;
 }
 
@@ -90,8 +192,11 @@ remove_definition(json_t *result)
 
 	json_object_del(result, "task_excerpt");
 	if (json_is_object(definition))
-		put_value(result, "task_excerpt", make_excerpt(definition));
+		put_value(result, "task_excerpt", make_excerpt(definition, data != NULL));
 	delete_members(result, "task task_base64");
+	/* These members of the result repeat or quote fields of the definition that can be long. */
+	drop_if_larger(result, "return_spec", EXCERPT_MAX);
+	drop_if_larger(result, "reason", EXCERPT_MAX);
 	if (!json_is_object(data))
 		return;
 
@@ -103,6 +208,8 @@ remove_definition(json_t *result)
 	if (json_is_array(stages))
 		put_value(data, "outline", make_outline(stages));
 	delete_members(data, "shared stages sig");
+	drop_if_larger(data, "outline", OUTLINE_MAX);
+	drop_if_larger(data, "retry_of", SHORT_PART_MAX);
 }
 
 /* Writes line->key, and then the members, of which there must be at least one. */

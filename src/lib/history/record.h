@@ -9,7 +9,7 @@
  * It decodes as a result (REC_RESULT), and has all members of the result, including those that this version does not
  * know, except for the definition: "task", "task_base64", and "shared", "stages" and "sig" in the data of a job. A
  * definition can contain secrets, and only a retry needs all of it. The fields from which readers derive something are
- * kept in "task_excerpt" and in the "outline" of a job.
+ * kept in "task_excerpt" and in the "outline" of a job, unless they would make the record invalid or large.
  *
  * The label "retried" of a result has a line of its own, because it can be created after the result has been copied:
  *
