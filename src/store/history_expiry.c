@@ -14,6 +14,7 @@
 #include <sys/param.h>
 
 #include "lib/api/daemon.h"
+#include "store/history_compare.h"
 #include "store/references.h"
 
 #define GRACE_S 86400 /* the time to notice a mistaken setting */
@@ -75,14 +76,24 @@ examine_file(void *context, const char *name, const struct object_info *info)
 }
 
 static void
+delete_object(void *context, const char *name, const struct object_info *info)
+{
+	struct scan *scan = context;
+
+	(void)info;
+	if (scan->status == BACKEND_OK)
+		scan->status = backend.remove(name);
+}
+
+static void
 examine_stamp(void *context, const char *name, const struct object_info *info)
 {
 	struct scan *scan = context;
 
 	if (strcmp(name, scan->stamp) == 0)
 		scan->stamped_s = info->modified_s;
-	else if (scan->status == BACKEND_OK)
-		scan->status = backend.remove(name);
+	else
+		delete_object(scan, name, info);
 }
 
 enum backend_status
@@ -98,6 +109,8 @@ history_expiry_plan(struct history_expiry *expiry)
 		snprintf(scan.stamp, sizeof scan.stamp, "%s/" HISTORY_EXPIRY_DIRECTORY "%" PRId64, expiry->space,
 		    keep_s);
 	visit_objects(&scan, expiry->space, HISTORY_EXPIRY_DIRECTORY, examine_stamp);
+	if (expiry->setting.state == KEEP_HISTORY_NONE && !scan.has_files)
+		visit_objects(&scan, expiry->space, HISTORY_COMPARED_DIRECTORY, delete_object);
 	if (scan.status != BACKEND_OK || !scan.has_files)
 		return scan.status;
 	if (scan.stamped_s == 0) {

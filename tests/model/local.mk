@@ -1,5 +1,5 @@
-# A model checker and three models of the protocol. They contain no product code.
-check_PROGRAMS += %D%/history %D%/jobs %D%/protocol
+# A model checker and four models of the protocol. They contain no product code.
+check_PROGRAMS += %D%/history %D%/inventory %D%/jobs %D%/protocol
 MODEL_CHECKER = \
 	%D%/main.c \
 	%D%/model.h \
@@ -7,6 +7,8 @@ MODEL_CHECKER = \
 	%D%/store.c %D%/store.h
 %C%_history_SOURCES = $(MODEL_CHECKER) %D%/history.c
 %C%_history_LDADD =
+%C%_inventory_SOURCES = $(MODEL_CHECKER) %D%/inventory.c
+%C%_inventory_LDADD =
 %C%_jobs_SOURCES = \
 	$(MODEL_CHECKER) \
 	%D%/jobs.c %D%/jobs.h \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * model.h: what the checker (main.c, search.c, store.c) needs from a model. There are three models, each of which is
- * linked with the checker into a program: protocol.c, jobs.c and history.c.
+ * model.h: what the checker (main.c, search.c, store.c) needs from a model. There are four models, each of which is
+ * linked with the checker into a program: protocol.c, jobs.c, history.c and inventory.c.
  */
 #ifndef ZKQ_TESTS_MODEL_MODEL_H
 #define ZKQ_TESTS_MODEL_MODEL_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * gaps.c: combines the leader's note of removed results, the store's note of deleted records, and the last restore.
+ * gaps.c: combines the leader's note of removed results, the store's notes of missing records, and the last restore.
  */
 #include "config.h"
 
@@ -41,7 +41,7 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 	const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, queue), REC_BYTES);
 	const struct zk_reply *note = call_get(call, node_of_queue(NODE_CURSORS, queue), REC_GAPS);
 	const struct zk_reply *store = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_STORE);
-	struct missing_period *list = arena_alloc(&call->arena, (HISTORY_GAPS_MAX + 2) * sizeof *list);
+	struct missing_period *list = arena_alloc(&call->arena, (2 * HISTORY_GAPS_MAX + 2) * sizeof *list);
 	const int error = call_await_optional(call, done);
 
 	*periods = list;
@@ -65,6 +65,11 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 	}
 	if (has_record(store) && store->record.store.history_since_ms)
 		list[(*count)++] = (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED };
+	for (int i = 0; has_record(store) && i < store->record.store.loss_count; i++) {
+		const struct history_gap loss = store->record.store.losses[i];
+
+		list[(*count)++] = (struct missing_period){ loss.from_ms, loss.until_ms, MISSING_LOST };
+	}
 	/* A restore loses the results that the store has not yet recorded, and the age of its copy is unknown. */
 	if (has_record(root) && root->record.root.restored_ms > settings->stat.ctime_ms)
 		list[(*count)++] = (struct missing_period){ 0, root->record.root.restored_ms, MISSING_LOST };

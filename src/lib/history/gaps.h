@@ -11,7 +11,7 @@ struct missing_period {
 	int64_t from_ms, until_ms; /* inclusive, in milliseconds since 1970; from_ms is 0 if the start is unknown */
 	enum missing_cause {
 		MISSING_UNRECORDED, /* the queue had no history then or has none now, or no store was recording it */
-		MISSING_LOST,       /* the store was down or behind, or the tree was restored or imported */
+		MISSING_LOST,       /* the store has missed or lost records, or the tree was restored or imported */
 		MISSING_DELETED,    /* the records have expired, or were lost with the files of the store */
 	} cause;
 };

@@ -2,6 +2,7 @@
 """Reads the files of a queue's history without zkq, and takes the leader's part in the handshake."""
 import gzip
 import json
+import signal
 
 DEADLINE_S = 120
 
@@ -24,7 +25,7 @@ def ids(objects, queue="default"):
 
 def mark(cluster, queue="default"):
     """Returns the store's mark, or None."""
-    return (cluster.record("%s/queues/%s/storekeys" % (cluster.root, queue)) or {}).get("archived")
+    return record(cluster, queue).get("archived")
 
 
 def request_pass(cluster, queue="default"):
@@ -37,6 +38,26 @@ def run_pass(cluster, queue="default"):
     """Returns when all results that exist now have records."""
     zxid = request_pass(cluster, queue)
     cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
+
+
+def record(cluster, queue="default"):
+    """Returns the store's record of a queue."""
+    return cluster.record("%s/queues/%s/storekeys" % (cluster.root, queue)) or {}
+
+
+def compare(cluster, store):
+    """Returns when a comparison of the files with ZooKeeper has begun and ended."""
+    for _ in "one may have begun already", "this one is new":
+        before = record(cluster).get("compared", 0), store.log().count("cleanup: finished")
+        store.signal(signal.SIGHUP)
+        cluster.wait(lambda: record(cluster).get("compared", 0) > before[0], DEADLINE_S, "a comparison")
+        cluster.wait(lambda: store.log().count("cleanup: finished") > before[1], DEADLINE_S, "a cleanup")
+
+
+def losses(cluster):
+    """Returns the start and the end of each period that zkq usage reports as lost."""
+    missing = json.loads(cluster.zkq("usage", "--json", "--since=0").stdout)["missing"]
+    return [(one.get("since"), one["until"]) for one in missing if one.get("cause") == "lost"]
 
 
 def gaps(cluster, queue="default"):

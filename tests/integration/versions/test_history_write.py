@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What happens to the recording of a history while a store, a leader or a client is of 1.0.0."""
+"""What happens to the recording of a history while a store, a leader or a client is of an earlier release."""
 import hashlib
 import json
 import os
+import signal
 import time
 import unittest
 
@@ -10,7 +11,7 @@ from harness import backends, historyfiles, plantedhistory
 from harness.storeclient import Client
 from harness.stories import QUEUE
 from versions import mixed
-from versions.mixed import DEADLINE_S, NEW, V1_0
+from versions.mixed import DEADLINE_S, NEW, V1_0, V1_1
 from versions.test_features import list_findings
 
 # Results expire within seconds, which no command would accept.
@@ -78,6 +79,55 @@ class HistoryWrite(unittest.TestCase):
             self.assertEqual(Client(cluster, store).put(b"piece"), 200)
             cluster.wait(lambda: cluster.record(QUEUE + "/storekeys")["bytes"] > size, DEADLINE_S, "its write")
             self.assertEqual((historyfiles.mark(cluster), historyfiles.ids(cluster.objects)), (mark, [task]))
+
+    @needs_directory
+    def test_comparison_and_a_store_of_1_1(self):
+        """Its expiry is no loss, nothing is compared while it runs, and its files are counted afterwards."""
+
+        def clean(store):
+            cluster.wait(lambda: "cleanup: finished" in store.log(), DEADLINE_S, "the first cleanup")
+            before = store.log().count("cleanup: finished")
+            store.signal(signal.SIGHUP)
+            cluster.wait(lambda: store.log().count("cleanup: finished") > before, DEADLINE_S, "a cleanup")
+
+        def await_inventory(store):
+            historyfiles.run_pass(cluster)
+            historyfiles.compare(cluster, store)
+            cluster.wait(lambda: historyfiles.record(cluster)["inventory"]["files"] == [1], DEADLINE_S, "the count")
+
+        with mixed.Cluster(NEW) as cluster:
+            store, new, _ = start(cluster, V1_1, NEW)
+            new.zkq("queue", "set", "default", "--keep-history=50d")
+            day = plantedhistory.name_day(100)
+            plantedhistory.plant(cluster, "900/%s.0" % day, plantedhistory.make_line(RECORDED, day))
+            await_inventory(store)
+            store.terminate()
+
+            for name in cluster.objects.names():
+                os.utime(os.path.join(cluster.objects.path, name), (0, time.time() - 100 * 86400))
+            cluster.version = V1_1
+            old_store = cluster.store("downgraded")
+            clean(old_store)
+            task = new.submit("--wait", "true")
+            historyfiles.run_pass(cluster)
+            self.assertEqual(historyfiles.ids(cluster.objects), [task])
+
+            number = historyfiles.record(cluster)["compared"]
+            cluster.version = NEW
+            store = cluster.store("upgraded")
+            clean(store)
+            self.assertEqual(historyfiles.record(cluster)["compared"], number)
+            old_store.terminate()
+            await_inventory(store)
+            self.assertEqual(historyfiles.losses(cluster), [])
+
+            cluster.objects.remove(*historyfiles.names(cluster.objects))
+            historyfiles.compare(cluster, store)
+            self.assertEqual(len(historyfiles.losses(cluster)), 1)
+            cluster.wait(lambda: historyfiles.ids(cluster.objects) == [task], DEADLINE_S, "the new record")
+            old = mixed.Client(cluster, "previous", V1_1, False)
+            old.zkq("usage")
+            old.zkq("admin", "fsck")
 
     def test_old_leader(self):
         """It keeps the note of the gaps, its removals cause passes, and it can delete the queue."""
