@@ -115,7 +115,7 @@ make_schedule(const char *name, const char *runs)
 			make_result(number, name, state, (count - i) * 60 - 1);
 		/* The leader has not recorded the outcome of the last run yet. */
 		if (i < count - 1)
-			run_table_end_try(&arena, &table, try.id.token, state, try.at_ms + MINUTE_MS, NULL);
+			run_table_end_try(&arena, &table, try.id.token, state, try.at_ms + MINUTE_MS, 0, NULL);
 	}
 	const struct node node = node_schedule(NODE_CURSOR, "default", name);
 	make_record(&node, &(struct record){ .kind = REC_CURSOR, .cursor = table });

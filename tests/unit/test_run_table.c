@@ -46,6 +46,13 @@ set_times(const char *times)
 	    "s", &calendar.times, &calendar.zone, why));
 }
 
+/* Some runs have no duration. */
+static int64_t
+choose_duration(int64_t at_ms)
+{
+	return at_ms / DAY_MS % 11 * 123457;
+}
+
 /* Records a try, and stores and reads the table as the leader does. */
 static void
 run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
@@ -64,7 +71,7 @@ run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 	snprintf(try.id.token, sizeof try.id.token, "%012d", ++number);
 	table.at_ms = trigger == RUN_REGULAR ? at_ms : table.at_ms;
 	run_table_start_try(&arena, &table, &try);
-	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number, date);
+	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number, choose_duration(at_ms), date);
 	run_table_trim(&table);
 	record.cursor = table;
 	encoded = record_encode(&next, &record, &len);
@@ -89,6 +96,7 @@ START_TEST(keeps_the_outcomes_of_400_times)
 
 		ck_assert_int_eq(!row && times[i] <= table.forgotten_ms, i < 50);
 		ck_assert(i < 50 || (row->state == (i % 7 ? STATE_DONE : STATE_TIMEOUT) && !row->id == (i < 400)));
+		ck_assert(i < 50 || row->run_ms == choose_duration(times[i]));
 	}
 	ck_assert_int_lt(strstr(encoded, "\"last\"") - encoded, 2048);
 }

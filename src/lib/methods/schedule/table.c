@@ -29,7 +29,8 @@ on_live_result(void *context, const struct zk_reply *reply)
 
 	if (has_record(reply))
 		run_table_end_try(update->arena, update->tables[reply->arg >> 32], reply->node.task.token,
-		    reply->record.result.outcome.state, reply->stat.ctime_ms, reply->record.result.date);
+		    reply->record.result.outcome.state, reply->stat.ctime_ms,
+		    run_table_duration_ms(&reply->record.result), reply->record.result.date);
 }
 
 static void
