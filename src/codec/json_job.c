@@ -8,6 +8,7 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/json_numbers.h"
+#include "core/model/job.h"
 
 /* ---- jobs/<job>.data ---- */
 
@@ -75,7 +76,25 @@ read_data(struct reader *reader, void *record)
 	data->signature = read_string(reader, "sig");
 }
 
-const struct field job_data_fields[] = { FIELD(rec_job_data, "segment", seg), OWN(write_data, read_data), END };
+static void
+write_identity(struct text *text, const void *record)
+{
+	const struct job_identity *identity = &((const struct rec_job_data *)record)->identity;
+
+	text_string(text, "name", identity->name[0] ? identity->name : NULL);
+	text_string(text, "date", identity->date[0] ? identity->date : NULL);
+	text_string(text, "time_of_day", identity->time_of_day[0] ? identity->time_of_day : NULL);
+}
+
+static void
+read_identity(struct reader *reader, void *record)
+{
+	((struct rec_job_data *)record)->identity = job_make_identity(read_string(reader, "name"),
+	    read_string(reader, "date"), read_string(reader, "time_of_day"));
+}
+
+const struct field job_data_fields[] = { FIELD(rec_job_data, "segment", seg), OWN(write_identity, read_identity),
+	OWN(write_data, read_data), END };
 
 /* ---- jobs/<job>, and the summary in the result of a job ---- */
 
@@ -112,18 +131,20 @@ static const struct field summary_fields[] = { FIELD(rec_job, "size", size, .mos
 	FIELD(rec_job, "max_fails", max_fails, .most = JOB_SIZE_MAX, .absent = -1), END };
 
 static void
-write_summary(struct text *text, const void *record)
+write_progress(struct text *text, const void *record)
 {
 	fields_write(text, summary_fields, record);
+	write_identity(text, &((const struct rec_job *)record)->data);
 }
 
 static void
-read_summary(struct reader *reader, void *record)
+read_progress(struct reader *reader, void *record)
 {
 	fields_read(reader, summary_fields, record);
+	read_identity(reader, &((struct rec_job *)record)->data);
 }
 
-const struct field job_fields[] = { { ROW(rec_job, "id", FIELD_ID, id) }, OWN(write_summary, read_summary), END };
+const struct field job_fields[] = { { ROW(rec_job, "id", FIELD_ID, id) }, OWN(write_progress, read_progress), END };
 
 static void
 write_members(struct text *text, const struct rec_job *job)
@@ -144,7 +165,7 @@ encode_job_result(struct text *text, const void *record)
 		return;
 	text_key(text, "job");
 	text_append(text, "{");
-	write_summary(text, job);
+	fields_write(text, summary_fields, job);
 	if (job->has_members)
 		write_members(text, job);
 	if (job->data.part_count) {
@@ -167,7 +188,7 @@ decode_job_result(struct reader *reader, void *record)
 	struct rec_job *job = arena_alloc(reader->arena, sizeof *job);
 	result->job = job;
 	job->id = result->id;
-	read_summary(&summary, job);
+	fields_read(&summary, summary_fields, job);
 	job->has_members = read_object(&summary, "members", &inner);
 	for (unsigned state = 0; state < STATES; state++)
 		job->members[state] = read_member_list(&inner, task_state_word(state));

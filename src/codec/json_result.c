@@ -327,6 +327,7 @@ read_item(struct reader *reader, void *record)
 }
 
 const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, FIELD(rec_result, "name", name),
+	FIELD(rec_result, "job_name", job_name),
 	WORD(rec_result, "state", outcome.state, task_state_word, STATES - 1, .least = STATE_DONE, .required = true),
 	OWN(write_exit, read_exit),
 	WORD(rec_result, "reason_code", outcome.reason_code, end_reason_code, END_REASONS - 1, .lenient = true),

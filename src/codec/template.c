@@ -22,9 +22,8 @@
 #define SHELLS POSIX_SHELLS " " OTHER_SHELLS
 #define SHELL_WRAPPERS "su runuser sg flock" /* programs that take a user, a group or a lock file before -c */
 #define LITERAL_BRACE "{{}"
-#define NAME_MAX_BYTES 128 /* limit of the task field "name" */
-#define NESTING_MAX 32     /* depth of quotes and parentheses tracked in a script */
-#define DOCUMENTS_MAX 64   /* here-documents tracked per script; each costs a search for its end */
+#define NESTING_MAX 32   /* depth of quotes and parentheses tracked in a script */
+#define DOCUMENTS_MAX 64 /* here-documents tracked per script; each costs a search for its end */
 /* Daemons expand a template for hundreds of members at a time, so no search may take quadratic time. */
 #define SHELLS_MAX 32         /* shells per command whose script is searched for; later words count as unguarded */
 #define VARIABLE_NAME_MAX 256 /* a longer word is assumed to be a variable, which is always safe */
@@ -608,8 +607,8 @@ expand_name(struct expansion *expansion, const char *pattern)
 	if (!pattern || !strchr(pattern, '{'))
 		return pattern;
 	const char *text = expand_text(expansion, pattern, SYNTAX_PLAIN);
-	char *name = arena_alloc(expansion->arena, NAME_MAX_BYTES + 1);
-	const size_t len = utf8_copy(text, strlen(text), name, NAME_MAX_BYTES + 1);
+	char *name = arena_alloc(expansion->arena, TASK_NAME_MAX + 1);
+	const size_t len = utf8_copy(text, strlen(text), name, TASK_NAME_MAX + 1);
 
 	for (size_t i = 0, size; i < len; i += size) {
 		char character[5] = "";

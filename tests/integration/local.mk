@@ -170,6 +170,7 @@ EXTRA_DIST += \
 	%D%/schedules/test_files.py \
 	%D%/schedules/test_long_backfills.py \
 	%D%/schedules/test_runs.py \
+	%D%/schedules/test_trends.py \
 	%D%/security/__init__.py \
 	%D%/security/securedservers.py \
 	%D%/security/test_acls.py \

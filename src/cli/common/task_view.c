@@ -497,13 +497,13 @@ task_wait_ms(const json_t *task)
 	return started_ms > submitted_ms ? started_ms - submitted_ms : 0;
 }
 
-/* Returns the date of a run, or else the day of the submission. */
+/* Returns the date of a run, or else the day of the submission. A member may be part of a run of any date. */
 static const char *
 format_day(const json_t *task, char buffer[32])
 {
 	if (get_string(task, "date"))
 		return get_string(task, "date");
-	if (!get_time(task, "submitted"))
+	if (json_object_get(task, "member") || !get_time(task, "submitted"))
 		return NULL;
 	cli_format_time(get_time(task, "submitted"), buffer);
 	buffer[strcspn(buffer, " ")] = '\0';

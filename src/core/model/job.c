@@ -55,6 +55,41 @@ add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uin
 		}
 }
 
+static void
+copy_if_fits(char *to, size_t size, const char *text)
+{
+	if (text && strlen(text) < size)
+		strcpy(to, text);
+}
+
+struct job_identity
+job_make_identity(const char *name, const char *date, const char *time_of_day)
+{
+	struct job_identity identity = { 0 };
+
+	copy_if_fits(identity.name, sizeof identity.name, name);
+	copy_if_fits(identity.date, sizeof identity.date, date);
+	copy_if_fits(identity.time_of_day, sizeof identity.time_of_day, time_of_day);
+	return identity;
+}
+
+void
+job_apply_identity(struct arena *arena, const struct job_identity *identity, struct rec_result *member)
+{
+	member->job_name = identity->name[0] ? arena_string(arena, identity->name) : NULL;
+	member->date = identity->date[0] ? arena_string(arena, identity->date) : NULL;
+	member->time_of_day = identity->time_of_day[0] ? arena_string(arena, identity->time_of_day) : NULL;
+}
+
+/* The leader gives the entry of a regular run its date, whereas a client has written the date into its text. */
+static struct job_identity
+identify_job(const struct rec_task *entry)
+{
+	if (entry->date || !entry->hooks)
+		return job_make_identity(entry->name, entry->date, entry->time_of_day);
+	return job_make_identity(entry->name, entry->hooks->date, entry->hooks->time_of_day);
+}
+
 static struct record
 data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const uint32_t *part_segs)
 {
@@ -69,6 +104,7 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 	}
 	return (struct record){ .kind = REC_JOB_DATA,
 		.job_data = { .seg = seg,
+		    .identity = identify_job(&job->entry),
 		    .parts = places,
 		    .part_count = count,
 		    .shared = arena_string(arena, job->shared),
@@ -110,7 +146,10 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
     const struct job_plan *job, const uint32_t *part_segs)
 {
 	const struct record record = { .kind = REC_JOB,
-		.job = { .id = task_id_of(queue, seg, token), .size = job->size, .max_fails = -1 } };
+		.job = { .id = task_id_of(queue, seg, token),
+		    .size = job->size,
+		    .max_fails = -1,
+		    .data.identity = identify_job(&job->entry) } };
 	const struct record data = data_record(&plan->arena, job, seg, part_segs);
 	struct record entry = { .kind = REC_TASK, .task = job->entry };
 	const struct record remark = { .kind = REC_REMARK,
@@ -165,6 +204,7 @@ job_data_copy(struct arena *arena, const struct rec_job_data *data)
 {
 	return (struct rec_job_data){
 		.seg = data->seg,
+		.identity = data->identity,
 		.parts = (void *)arena_copy(arena, data->parts, (size_t)data->part_count * sizeof *data->parts),
 		.part_count = data->part_count,
 		.shared = arena_string(arena, data->shared),

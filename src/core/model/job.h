@@ -76,6 +76,10 @@ void add_job_commit(struct plan *plan, struct zk_request *multi, const char *que
 /* Returns whether one transaction can create the whole job, which is required for the job of a schedule. */
 bool job_fits_transaction(const struct job_plan *job);
 
+/* Each argument may be NULL, and is left out if it is too long. */
+struct job_identity job_make_identity(const char *name, const char *date, const char *time_of_day);
+/* Sets job_name, date and time_of_day in the result of a member, to copies in arena. */
+void job_apply_identity(struct arena *arena, const struct job_identity *identity, struct rec_result *member);
 /* Return deep copies, allocated in arena. job_record_copy() returns NULL if job is NULL. */
 struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data *data);
 const struct rec_job *job_record_copy(struct arena *arena, const struct rec_job *job);

@@ -180,6 +180,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->command = arena_string(arena, result->command);
 	copy->item = arena_string(arena, result->item);
 	copy->return_spec = arena_string(arena, result->return_spec);
+	copy->job_name = arena_string(arena, result->job_name);
 	copy->hook_of = arena_string(arena, result->hook_of);
 	copy->scheduled_time = arena_string(arena, result->scheduled_time);
 	copy->date = arena_string(arena, result->date);

@@ -14,19 +14,20 @@
 
 #define READS_MAX 256 /* maximum number of reads in flight */
 
+/* An adopted attempt has started already, but its result needs the identity of its job. */
+static bool
+lacks_shared(const struct claim *claim)
+{
+	return (claim->state == CLAIM_SEEN || claim->adopted) && claim->payload == READ_COMPLETE && !claim->gone &&
+	    (payload_of(claim)->job_files || token_is_member(claim->node.task.token, NULL, NULL)) &&
+	    (!claim->shared || claim->shared->reading != READ_COMPLETE);
+}
+
 bool
 fetch_done(const struct claim *claim)
 {
 	return claim->payload == READ_COMPLETE && claim->retry == READ_COMPLETE && claim->class &&
-	    claim->class->reading == READ_COMPLETE;
-}
-
-static bool
-lacks_shared(const struct claim *claim)
-{
-	return claim->state == CLAIM_SEEN && claim->payload == READ_COMPLETE &&
-	    (payload_of(claim)->job_files || token_is_member(claim->node.task.token, NULL, NULL)) &&
-	    (!claim->shared || claim->shared->reading != READ_COMPLETE);
+	    claim->class->reading == READ_COMPLETE && !lacks_shared(claim);
 }
 
 /* Reads the fields that all tasks of the claim's job share: its id, script and files. They are read once per job. */
@@ -63,6 +64,7 @@ limit_priority(struct worker *worker, struct claim *claim)
 static void
 check_complete(struct worker *worker, struct claim *claim)
 {
+	worker->reading.wanted |= lacks_shared(claim) && !claim->shared;
 	if (claim->state != CLAIM_SEEN || !fetch_done(claim))
 		return;
 	if (claim->gone) {
@@ -71,9 +73,6 @@ check_complete(struct worker *worker, struct claim *claim)
 		claim_set_finish_action(worker, claim, LEAVE_TASKLESS);
 		return;
 	}
-	worker->reading.wanted |= lacks_shared(claim) && !claim->shared;
-	if (lacks_shared(claim))
-		return;
 	const char *invalid = payload_of(claim)->invalid;
 	if (payload_of(claim)->job_files && !claim->shared->data)
 		invalid = "the script and files of its job cannot be read";
@@ -232,8 +231,10 @@ keep_batch(struct batch *batch, const struct zk_reply *reply)
 
 	batch->gone = kind != REC_BYTES && kind != REC_JOB_DATA;
 	batch->ctime_ms = reply->stat.ctime_ms;
-	if (kind == REC_JOB_DATA)
+	if (kind == REC_JOB_DATA) {
 		batch->job_seg = reply->record.job_data.seg;
+		batch->identity = reply->record.job_data.identity;
+	}
 	if (shared) {
 		batch->len = strlen(shared);
 		batch->data = arena_string(&batch->arena, shared);

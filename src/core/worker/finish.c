@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "core/model/job.h"
 #include "core/model/task_end.h"
 #include "core/worker/state.h"
 
@@ -78,6 +79,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len) + 2 * ERROR_LINE_MAX;
 	else if (payload_of(claim)->item)
 		*data += encoded_size(payload_of(claim)->item, strlen(payload_of(claim)->item));
+	if (claim->shared)
+		*data += encoded_size(claim->shared->identity.name, strlen(claim->shared->identity.name));
 	if (payload_of(claim)->redirects)
 		*data += 2 * 6 * OUTPUT_FILE_BYTES;
 	if (!carries_task(claim) && payload_of(claim)->return_spec)
@@ -132,6 +135,8 @@ build_result(struct worker *worker, const struct claim *claim)
 		.usage = outcome_usage(worker, claim),
 	};
 
+	if (claim->shared)
+		job_apply_identity(&worker->plan->arena, &claim->shared->identity, &result);
 	if (claim->outcome.state == STATE_CANCELLED)
 		result_set_remark(&worker->plan->arena, &result, claim->cancelled_by, claim->cancel_reason);
 	if (carries_task(claim)) {

@@ -84,7 +84,7 @@ export const errorLine = (stage, error) =>
 	h(
 		'p.error',
 		link(taskAddress(error.id), memberName(stage, error.member)),
-		taskDetail(error, memberName(stage, error.member)),
+		error.item != null && taskDetail(error, memberName(stage, error.member)),
 		error.count > 1 && [' ', second(S.andMore(error.count - 1, countUnlisted(stage) > 0))],
 		' ',
 		h('span.red', T.failure(error)),
