@@ -31,12 +31,12 @@ class Record(unittest.TestCase):
         with Cluster() as cluster:
             self.start(cluster)
             stages = {("s%d" % number).ljust(64, "x"): {"command": "true"} for number in range(520)}
-            stages["end"] = {"command": "false"}
+            stages = {"bad": {"command": "false"}, **stages}
             with open(cluster.folder + "/job.yaml", "w", encoding="ascii") as file:
                 json.dump({"stages": stages}, file)
             (job,) = cluster.submit("job.yaml")
             cluster.zkq("wait", job)
-            done = cluster.zkq("retry", "-q", "--keep-results", "--env=A=b", "--skip=end", job)
+            done = cluster.zkq("retry", "-q", "--keep-results", "--env=A=b", "--skip=bad", job)
             self.assertEqual(done.returncode, 0, done.stderr)
             result = cluster.result(done.stdout.strip())
             historyfiles.run_pass(cluster)
