@@ -26,6 +26,8 @@ const char *timestamp_parse(const char *text, bool utc, int64_t now_ms, int64_t 
  * accepted, and a duration counts from now ("2h", "+2h", "now + 2 hours"). A time in the past is an error.
  */
 const char *timestamp_parse_next(const char *text, bool utc, int64_t now_ms, int64_t *wall_ms);
+/* Returns whether a valid time is a date that ends with "Z" or an offset. If so, sets *offset_s, east of UTC. */
+bool timestamp_find_offset(const char *text, int *offset_s);
 /* Reads "08:30", "08:30:05", "5pm", "5:30 pm", "noon" or "midnight" into the hour, minute and second of *clock. */
 bool timestamp_parse_time_of_day(const char *text, struct tm *clock);
 /* Formats a time as "2026-11-20 08:30:05", followed by "Z" if utc is set. 0 becomes "-". Returns buffer. */

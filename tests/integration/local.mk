@@ -229,6 +229,7 @@ EXTRA_DIST += \
 	%D%/versions/test_options.py \
 	%D%/versions/test_skip_on.py \
 	%D%/versions/test_tokens.py \
+	%D%/versions/test_trends.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \

@@ -24,7 +24,8 @@
 	X(POLICY_LEAST_LOADED, "least-loaded") X(POLICY_NEAREST, "nearest") X(POLICY_HASH, "hash") \
 	X(POLICY_PACK, "pack")
 #define USAGE_KEYWORDS(X) \
-	X(USAGE_BY_QUEUE, "queue") X(USAGE_BY_USER, "user") X(USAGE_BY_NAME, "name") X(USAGE_BY_WORKER, "worker")
+	X(USAGE_BY_QUEUE, "queue") X(USAGE_BY_USER, "user") X(USAGE_BY_NAME, "name") X(USAGE_BY_WORKER, "worker") \
+	X(USAGE_BY_SCHEDULE, "schedule") X(USAGE_BY_JOB, "job")
 /* The states that select tasks. The values are the bits of lib/reader/filter.c. */
 #define STATE_KEYWORDS(X) \
 	X(WAITING, "waiting") X(HELD, "held") X(BLOCKED, "blocked") X(DELAYED, "delayed") X(RUNNING, "running") \

@@ -153,6 +153,7 @@ class Api(unittest.TestCase):
         call("failure.list", period_seconds=3600)
         call("limit.set", name="db", max=3)
         call("limit.list")
+        call("cluster.usage", by="job", step="day", utc_offsets=["2020-01-01T00:00:00+01:00"])
         call("cluster.usage", by="user", since="2020-01-01T00:00:00Z")
         call("limit.remove", name="db")
         call("worker.drain", workers=["w1"], reason="test")

@@ -7,8 +7,9 @@ import json
 import os
 import sys
 import unittest
+import zoneinfo
 
-from harness import historyfiles, stories
+from harness import historyfiles, plantedhistory, stories
 from harness.httpclient import Web
 from harness.stories import Cluster
 
@@ -144,12 +145,60 @@ class Usage(unittest.TestCase):
             self.assertEqual(parts, [0, 2])
 
             for options, text in (
-                (["--by=host"], "must be queue, user, name or worker"),
+                (["--by=host"], "must be queue, user, name, worker, schedule or job"),
                 (["--until=60d"], "--until must be later than --since, which is '30d'"),
+                (["--step=week"], "must be day or month"),
+                (["--step=day", "--since=2026-01-01T00:00Z", "--until=2026-02-01T00:00+01:00"], "one time zone"),
                 (["--csv", "--json"], "cannot be combined"),
             ):
                 self.assertIn(text, self.run_zkq(cluster, "usage", *options, code=64).stderr)
             self.assertNotEqual(cluster.zkq("usage", "-Q", "absent").returncode, 0)
+
+    def test_steps_agree_with_the_calendar(self):
+        """Tasks end every 20 minutes around the ends of months and changes of the clocks, of which one is at midnight."""
+        utc = datetime.timezone.utc
+        begin = datetime.datetime(2026, 3, 27, tzinfo=utc)
+        tasks = [(n, begin + datetime.timedelta(minutes=20 * n)) for n in range(800)]
+        keys = {
+            "schedule": lambda n: "default/s%d" % (n % 3) if n % 3 else "",
+            "job": lambda n: "j%d" % (n % 5) if n % 5 else "",
+        }
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0).store()
+            self.run_zkq(cluster, "queue", "set", "--keep-history=3000d", "default")
+            files = collections.defaultdict(list)
+            for n, end in tasks:
+                members = {"schedule": keys["schedule"](n).partition("/")[2], "job_name": keys["job"](n)}
+                members = {key: value for key, value in members.items() if value}
+                members.update(at=end.isoformat(), submitter=("anna@desk", "annabel@desk")[n % 2])
+                files[str(end.date())].append(plantedhistory.make_line("default.900.%012d" % n, "", **members))
+            for day, lines in files.items():
+                plantedhistory.plant(cluster, "900/%s.0" % day, *lines)
+
+            for tz, options, zone in (
+                ("Europe/Berlin", ["--since=2026-01-01"], "Europe/Berlin"),
+                ("CET-1CEST,M3.5.0,M10.5.0/3", ["--since=0", "--user=anna"], "Europe/Berlin"),
+                ("America/Santiago", ["--since=0"], "America/Santiago"),
+                ("Europe/Berlin", ["--since=0", "--utc"], "UTC"),
+                ("Europe/Berlin", ["--since=2026-01-01T00:00+05:45"], "Asia/Kathmandu"),
+            ):
+                cluster.environment["TZ"] = tz
+                chosen = tasks[::2] if "--user=anna" in options else tasks
+                for by, step, form in ("schedule", "day", "%Y-%m-%d"), ("job", "month", "%Y-%m"):
+                    expected = collections.Counter(
+                        (end.astimezone(zoneinfo.ZoneInfo(zone)).strftime(form), keys[by](n)) for n, end in chosen
+                    )
+                    done = self.run_zkq(cluster, "usage", "--csv", "--by=" + by, "--step=" + step, *options)
+                    rows = [
+                        ((row[step], row[by]), int(row["tasks"])) for row in csv.DictReader(done.stdout.splitlines())
+                    ]
+                    self.assertEqual(rows, sorted(expected.items()), (tz, options))
+            table = self.run_zkq(cluster, "usage", "--since=0", "--utc", "--step=month").stdout
+            self.assertEqual(
+                [" ".join(line.split()[:3]) for line in table.splitlines()],
+                ["MONTH QUEUE TASKS", "2026-03 default 360", "2026-04 default 440", "- (total) 800"],
+            )
 
     def displace(self, cluster, tasks, check):
         """Floods the default queue until retention has removed the results of the tasks. Calls check() meanwhile."""
