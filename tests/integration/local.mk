@@ -30,6 +30,7 @@ EXTRA_DIST += \
 	%D%/console/test_runs.py \
 	%D%/console/test_sign_in.py \
 	%D%/console/test_submit.py \
+	%D%/console/test_trends.py \
 	%D%/definitions/__init__.py \
 	%D%/definitions/localinputs.py \
 	%D%/definitions/taskfields.py \

@@ -1,19 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // The grid of a schedule's stages by its times, and the list of those times that have not succeeded. A run is a row of
 // the schedule's table. Its time is shown in the zone of the schedule, because that decides the date which it is for.
+// A chart above the grid has the durations of all runs.
 
 import { control, iconControl, scheduleStep } from './actions.js';
+import { barChart, dateLabels } from './bars.js';
 import { h } from './dom.js';
-import { ms, sum } from './format.js';
+import { DAY, HOUR, MINUTE, SECOND, duration, ms, stopwatch, sum } from './format.js';
 import { address, amend, page, param, taskAddress } from './page.js';
 import { T } from './strings.js';
-import { joined, legend, link, mark, markOf, second, table } from './widgets.js';
+import { chart, joined, legend, link, mark, markOf, second, table } from './widgets.js';
 
 const TIMES_SHOWN = 31;
 const MAX_STAGES = 60; // further stages are shown only if they have failed
 const GROUP_LABEL_WIDTH = 60; // pixels
 const CELLS_SHARE = 0.64; // of the width of a wide page, at least
 const MARKS_BY_URGENCY = ['failed', 'running', 'waiting', 'cancelled', 'abandoned', 'done'];
+const DURATION_INTERVALS = [SECOND, MINUTE]
+	.flatMap(unit => [1, 2, 5, 10, 15].map(n => n * unit))
+	.concat(
+		30 * MINUTE,
+		[1, 2, 3, 6, 12].map(n => n * HOUR),
+		DAY,
+	);
 const S = T.grid;
 
 let results = {}; // the last reply of run.get, which stays while the next one is on its way
@@ -180,6 +189,60 @@ const countOpen = runs =>
 		),
 	);
 
+const runLength = run => run.run_seconds * SECOND;
+
+/** runs are oldest first. A click on a bar moves the grid, whose runs are shaded, to that run. */
+function durationChart(runs, shown) {
+	const labels = dateLabels(runs.map(run => run.at));
+	const bars = runs.map((run, i) => ({
+		parts: [[runMark(run) === 'failed' ? 'bad' : 'done', runLength(run) || 0]],
+		mark: run.run_seconds && ['failed', 'cancelled'].includes(runMark(run)) && runMark(run),
+		label: labels[i],
+		title: `${timeOf(run)}: ${stopwatch(runLength(run))}, ${describeRun(run)}`,
+		href: amend({ until: i < runs.length - 1 && run.at }),
+		shaded: runs.length > shown.length && shown.includes(run),
+	}));
+	return barChart(bars, {
+		height: 110,
+		intervals: DURATION_INTERVALS,
+		format: duration,
+		description: S.durationChart,
+	});
+}
+
+const durationTable = runs =>
+	table(
+		'durations',
+		[
+			[S.title, 0, '', run => [mark(runMark(run)), runLink(run)]],
+			[S.whole, '22%', '', run => run.state],
+			[S.duration, '22%', 'right', run => stopwatch(runLength(run))],
+		],
+		runs,
+		run => run.at,
+	);
+
+function durations({ last }, shown) {
+	const timed = last.filter(run => run.run_seconds);
+	if (timed.length === 0) return null;
+	const lengths = timed
+		.filter(run => run.state === 'done')
+		.map(runLength)
+		.sort((a, b) => a - b);
+	const median = (lengths[(lengths.length - 1) >> 1] + lengths[lengths.length >> 1]) / 2;
+	const title = joined([h('b', S.duration), lengths.length > 1 && S.median(duration(median))]);
+	const runs = last.slice(0, last.indexOf(timed.at(-1)) + 1).reverse();
+	return h(
+		'div.trend',
+		chart(
+			'durations',
+			title,
+			() => durationChart(runs, shown),
+			() => durationTable(timed),
+		),
+	);
+}
+
 /** schedule is an item of schedule.list with its whole table, and reply that of gridWatch(), if it has arrived. */
 export function scheduleGrid(schedule, reply) {
 	const { later, shown, earlier } = splitRuns(schedule);
@@ -188,6 +251,7 @@ export function scheduleGrid(schedule, reply) {
 	const open = shown.filter(run => needsRun(run) || run.state === 'blocked');
 	const turn = (text, runs, until) => runs.length > 0 && link(amend({ until }), text(countOpen(runs)));
 	return [
+		durations(schedule, shown),
 		h(
 			'section.history',
 			h(

@@ -1,29 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
-// The table of zkq usage. A search can take a minute, so the view makes one call for each choice, and follows nothing.
+// The figures of zkq usage. A search can take a minute, so the view makes one call for each choice, and follows
+// nothing.
 
 import { callWithProgress, connection } from './api.js';
 import { h } from './dom.js';
-import { number } from './format.js';
+import { DAY, ms, now } from './format.js';
 import { amend, page, param } from './page.js';
 import { rangeControl, resolveTime } from './range.js';
 import { T } from './strings.js';
+import { formatCsv, formatFigure, hours, listOffsets, usageChart } from './usagechart.js';
 import { headline, notice, queueLink, table } from './widgets.js';
 
 const S = T.usage;
 const PRESET = '30d';
+const MAX_DAILY_PERIOD = 100 * DAY; // a longer period is drawn by month, unless the user chooses days
 
-let search; // { key, controller, progress, reply }
+let search; // { key, controller, progress, reply, csvAddress }
 
-const grouping = () => (Object.hasOwn(S.groups, param('by')) ? param('by') : 'queue');
+const chosen = (name, choices, preset) => (Object.hasOwn(choices, param(name)) ? param(name) : preset);
+const grouping = () => chosen('by', S.groups, 'queue');
+const figure = () => chosen('figure', S.figures, 'slot_hours');
 const since = () => param('since') ?? (param('until') ? 'all' : PRESET);
-const hours = value => value.toFixed(2).replace(/\B(?=(\d{3})+\.)/g, ',');
+
+function step() {
+	const length = (ms(resolveTime(param('until'))) || now()) - ms(resolveTime(since()));
+	return chosen('step', S.steps, length > MAX_DAILY_PERIOD ? 'month' : 'day');
+}
 
 export const watches = () => ({});
 
 /** Stops the search, so that the next visit shows current figures. */
 export function leave() {
 	search?.controller.abort();
+	if (search?.csvAddress) URL.revokeObjectURL(search.csvAddress);
 	search = null;
+}
+
+async function runSearch(started, request) {
+	const onItem = item => (started.progress = item.progress);
+	const call = more =>
+		callWithProgress('cluster.usage', { ...request, ...more }, onItem, started.controller.signal);
+	const reply = await call({ step: step(), utc_offsets: listOffsets() });
+	// The groups alone may be few enough for the table.
+	started.reply = reply.error?.code === 'TooLarge' ? await call() : reply;
+	page.redraw();
 }
 
 function startSearch() {
@@ -34,25 +54,44 @@ function startSearch() {
 		until: resolveTime(param('until')),
 		progress: true,
 	};
-	const key = JSON.stringify(request);
+	const key = JSON.stringify([request, step(), param('utc')]);
 	if (search?.key === key) return;
 	leave();
-	const started = (search = { key, controller: new AbortController() });
-	const onItem = item => (started.progress = item.progress);
-	callWithProgress('cluster.usage', request, onItem, started.controller.signal).then(reply => {
-		started.reply = reply;
-		page.redraw();
-	});
+	search = { key, controller: new AbortController() };
+	runSearch(search, request);
 }
 
-const groupControl = () =>
+const choiceLinks = (name, choices, current, describe = text => text) =>
+	Object.entries(choices).map(([value, text]) =>
+		h(
+			'a',
+			{
+				href: amend({ [name]: value, 'usage-from': null, 'usage-steps-from': null }),
+				'aria-current': value === current,
+			},
+			describe(text),
+		),
+	);
+
+/** The file is made from the reply, so it has the figures on the page, and needs no second search. */
+function csvLink() {
+	search.csvAddress ??= URL.createObjectURL(new Blob([formatCsv(search.reply)], { type: 'text/csv' }));
+	return h('a.link', { href: search.csvAddress, download: `usage-by-${search.reply.by}.csv` }, S.csv);
+}
+
+const controls = () => [
 	h(
 		'div.range.inline.second',
-		Object.entries(S.groups).map(([by, text]) =>
-			h('a', { href: amend({ by, 'usage-from': null }), 'aria-current': by === grouping() }, S.by(text)),
-		),
+		choiceLinks('by', S.groups, grouping(), S.by),
 		h('button.link', { onclick: () => (leave(), page.redraw()) }, S.refresh),
-	);
+		search.reply?.groups && csvLink(),
+	),
+	h(
+		'div.spread',
+		h('div.range.inline.second', choiceLinks('figure', S.figures, figure())),
+		h('div.range.inline.second', choiceLinks('step', S.steps, step(), S.per)),
+	),
+];
 
 const keyCell = (by, { key }) => (by === 'queue' ? queueLink(key) : (key ?? S.none));
 
@@ -61,11 +100,12 @@ const usageTable = ({ by, groups }) =>
 		'usage',
 		[
 			[S.groups[by], 0, 'cut', group => keyCell(by, group)],
-			[T.column.tasks, '14%', 'right', group => number(group.tasks)],
-			[S.failures, '14%', 'right', group => number(group.failures)],
-			[S.slotHours, '14%', 'right', group => hours(group.slot_hours)],
-			[S.gpuHours, '14%', 'right', group => hours(group.gpu_hours)],
-			[S.cpuHours, '14%', 'right', group => hours(group.cpu_hours)],
+			...Object.entries(S.figures).map(([field, text]) => [
+				text,
+				'14%',
+				'right',
+				group => formatFigure(field, group[field]),
+			]),
 		],
 		groups,
 		group => group.key ?? '',
@@ -92,7 +132,8 @@ export function render() {
 	return [
 		heading(search),
 		rangeControl(PRESET, S.presets),
-		groupControl(),
+		controls(),
+		reply?.groups?.length > 0 && (reply.steps ? usageChart(reply, figure()) : h('p.second', S.noChart)),
 		reply?.groups?.length > 0 && usageTable(reply),
 		reply?.missing && missingList(reply),
 	];

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Opens the web console in a browser, and lists its pages for the prepared clusters."""
 import contextlib
+import os
+import unittest
 
-from harness import browser
+from harness import SOURCE, browser
 from harness.browser import Browser
 from harness.democlusters import start_web
 from harness.stories import OPTIONS, Cluster
@@ -47,6 +49,26 @@ def office_views(office):
         "/failures": ["orders_2026_12", "smtp.example.org"],
         "/usage?by=name": ["send-invoices", "running task"],
     }
+
+
+def read_axe():
+    """Returns the source of axe-core for page.inject(), or skips the test."""
+    path = os.environ.get("ZKQ_TEST_AXE", SOURCE + "/build-tests/node_modules/axe-core/axe.min.js")
+    if not os.path.exists(path):
+        raise unittest.SkipTest("axe-core is missing (npm install --prefix build-tests axe-core, or set ZKQ_TEST_AXE)")
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+def run_axe(page, theme, width):
+    """Returns the violations in the current view."""
+    page.set_theme(theme)
+    page.resize(width)
+    page.settle()
+    return page.run(
+        "return axe.run({ preload: false }).then(result => result.violations.map(each => "
+        "`${each.id}: ${each.nodes[0].html.slice(0, 150)}: ${each.nodes[0].failureSummary}`))"
+    )
 
 
 def window_widths():

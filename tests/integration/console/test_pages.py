@@ -14,7 +14,7 @@ import unittest
 import urllib.parse
 import zoneinfo
 
-from console.pages import office_views, open_console, window_widths
+from console.pages import office_views, open_console, read_axe, run_axe, window_widths
 from harness import SOURCE, browser, democlusters, stories
 from harness.browser import Keys
 from harness.democlusters import Office, start_web, zkq
@@ -503,25 +503,14 @@ class Console(unittest.TestCase):
     @stories.slow
     def test_accessibility(self):
         """axe-core finds no violation in any view, in either theme, on a desktop or a phone."""
-        path = os.environ.get("ZKQ_TEST_AXE", SOURCE + "/build-tests/node_modules/axe-core/axe.min.js")
-        if not os.path.exists(path):
-            self.skipTest("axe-core is missing (npm install --prefix build-tests axe-core, or set ZKQ_TEST_AXE)")
+        axe = read_axe()
         violations = []
-        with open_console(Office, "--allow-actions") as (_, office, page), open(path, encoding="utf-8") as axe:
-            page.inject(axe.read())
+        with open_console(Office, "--allow-actions") as (_, office, page):
+            page.inject(axe)
             for view, texts in office_views(office).items():
                 page.open(view, *texts)
                 for theme, width in ("light", 1440), ("dark", 390):
-                    page.set_theme(theme)
-                    page.resize(width)
-                    page.settle()
-                    violations += [
-                        "%s, %s: %s" % (view, theme, text)
-                        for text in page.run(
-                            "return axe.run({ preload: false }).then(result => result.violations.map(each => "
-                            "`${each.id}: ${each.nodes[0].html.slice(0, 150)}: ${each.nodes[0].failureSummary}`))"
-                        )
-                    ]
+                    violations += ["%s, %s: %s" % (view, theme, text) for text in run_axe(page, theme, width)]
                 page.resize(1440)
         self.assertEqual(violations, [])
 
