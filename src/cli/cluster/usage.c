@@ -230,7 +230,8 @@ add_local_offsets(json_t *offsets, time_t since_s, time_t until_s)
 static int
 request_steps(json_t *request)
 {
-	const time_t since_s = (time_t)(MAX(get_time(request, "since"), 0) / 1000);
+	const int64_t since_ms = get_time(request, "since");
+	const time_t since_s = (time_t)(MAX(since_ms, 0) / 1000);
 	int since_offset_s = 0, until_offset_s = 0;
 	const bool since_has_zone = timestamp_find_offset(choice.since, &since_offset_s);
 	const bool until_has_zone = choice.until && timestamp_find_offset(choice.until, &until_offset_s);
