@@ -467,7 +467,8 @@ task_name_with_date(const json_t *task, const char *unnamed)
 
 	if (!name)
 		return NULL;
-	if (date)
+	/* The line about its job has the date of a member. */
+	if (date && !json_object_get(task, "member"))
 		return xasprintf("%s for %s", name, date);
 	return xstrdup(name);
 }
