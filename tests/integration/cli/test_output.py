@@ -2363,7 +2363,9 @@ def schedules():
         [one["name"] for one in listed] != ["hand", "hourly", "nightly"]
         or listed[1]["paused_by"] != "anna"
         or [{key: value for key, value in run.items() if key != "ended"} for run in listed[2]["last"]]
-        != [{"at": "2026-11-20T08:11:07.000+01:00", "id": "default.1.aaaaaaaaaaaa", "state": "done"}]
+        != [
+            {"at": "2026-11-20T08:11:07.000+01:00", "id": "default.1.aaaaaaaaaaaa", "state": "done", "run_seconds": 1.5}
+        ]
     ):
         failures.append("cron list --json: %r" % listed)
     tree = Tree(CLUSTER, more=schedules_fixture())
@@ -2383,8 +2385,8 @@ def schedules():
         "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\n"
         "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed"
         " (scheduled runs only)\n"
-        "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
-        "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
+        "Last      Fri 2026-11-20 08:11:07  0:01  default.1.aaaaaaaaaaaa  DONE\n"
+        "          Fri 2026-11-20 08:11     -  no task: the task before has not ended\n"
         "Missing   1 time: zkq cron run nightly -Q default --date 2026-11-20T08:11..2026-11-20T08:11\n"
         "See also  'zkq status -Q default --schedule nightly', which lists its runs\n\n"
         "queue: default\nschedules:\n  nightly:\n    at: 0 0 1 1 *\n    tz: Europe/Berlin\n    start-within: 10m\n"

@@ -461,7 +461,8 @@ class Operations(unittest.TestCase):
         rows = append()
         self.assertEqual([row["state"] for row in rows], ["failed", "done", "done"])
         self.assertEqual(len({row["task_id"] for row in rows}), 3)
-        self.assertTrue(all(value for row in rows for value in row.values()), rows)
+        # Only the members of a run have a date.
+        self.assertEqual([[key for key in row if not row[key]] for row in rows], [[], ["date"], ["date"]])
         self.assertEqual(append(), rows)
         self.assertEqual(desk.output("zkq results --failed --csv --no-header -o task_id"), rows[0]["task_id"] + "\n")
         self.assertEqual(desk.output("zkq results --count 1 --csv --no-header -o task_id"), rows[2]["task_id"] + "\n")

@@ -126,7 +126,7 @@ class Runs(unittest.TestCase):
             r"^Sun 2025-11-02 .*\nTue 2025-11-04 .*\nThu 2025-11-06 .*\n$",
         )
         shown = self.zkq("cron", "show", "load").stdout
-        self.assertRegex(shown, r"2025-11-04 \S+ +\S+ +FAILED\n.*2025-11-03 \S+ +\S+ +DONE\n")
+        self.assertRegex(shown, r"2025-11-04 \S+ +\d+:\d\d +\S+ +FAILED\n.*2025-11-03 \S+ +\d+:\d\d +\S+ +DONE\n")
         for name in "bad-2025-11-02", "bad-2025-11-04":
             os.remove(self.client.path(name))
         (command,) = (line.partition(": ")[2] for line in shown.splitlines() if line.startswith("Missing   2 times"))

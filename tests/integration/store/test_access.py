@@ -221,14 +221,19 @@ class Identity(TeamCase):
             self.assertEqual(connect(cluster, store).put(SECRET), 200)
             export = self.run_with(None, "admin", "export")
             self.assertIn("does not include the file store", export.stderr)
-            for command, has_files in ("import", True), ("init", False):
+
+            def replace_tree(command):
                 store.terminate()
                 cluster.wait(lambda: not cluster.children("/zkq/store"), 60, "the announcements are gone")
                 cluster.client.delete("/zkq", recursive=True)
                 self.zkq(None, "admin", command, text=export.stdout)
-                store = cluster.store(command)
-                self.assertEqual(connect(cluster, store).has(SECRET), has_files)
-                self.assertEqual("StoreOfOtherTree" in store_findings(cluster), not has_files)
+
+            replace_tree("import")
+            store = cluster.store("imported")
+            self.assertTrue(connect(cluster, store).has(SECRET))
+            self.assertNotIn("StoreOfOtherTree", store_findings(cluster))
+            replace_tree("init")
+            self.assert_refused(cluster.store("new", wait=False), "belongs to another cluster")
 
 
 class Impostor(http.server.BaseHTTPRequestHandler):
