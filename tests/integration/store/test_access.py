@@ -233,7 +233,9 @@ class Identity(TeamCase):
             self.assertTrue(connect(cluster, store).has(SECRET))
             self.assertNotIn("StoreOfOtherTree", store_findings(cluster))
             replace_tree("init")
-            self.assert_refused(cluster.store("new", wait=False), "belongs to another cluster")
+            store = cluster.store("new", wait=False)
+            self.assertEqual(store.process.wait(120), 78)
+            self.assertIn("belongs to another cluster", store.log())
 
 
 class Impostor(http.server.BaseHTTPRequestHandler):
