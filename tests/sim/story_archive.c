@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's side of "The history of results" in PROTOCOL.md. The store is imitated: it only publishes its mark, some
- * time after each request. Every removal of a result is checked against the invariant A1.
+ * time after each request. Every removal of a result is checked against the invariants A1 and A3.
  */
 #include "story.h"
 
@@ -12,6 +12,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/model/horizon.h"
 #include "core/model/problem.h"
 #include "ledger.h"
 #include "tests/unit/support.h"
@@ -51,6 +52,7 @@ static struct {
 	int result_count;
 	int removed, unrecorded; /* results */
 	int writes;              /* below the queue */
+	int64_t horizon_ms;      /* after the last transaction */
 	int peak_percent;
 	int paused_seconds; /* in which a client has found the reason HistoryBehind */
 } seen;
@@ -98,10 +100,29 @@ find_creation_ms(int64_t zxid)
 	return seen.results[i].time_ms;
 }
 
+static int64_t
+read_horizon(void)
+{
+	const struct znode *done = find(QUEUE "/done");
+	struct zk_reply reply = { .rc = RC_OK, .stat = done->stat };
+	struct arena arena = { 0 };
+	const char *why;
+
+	if (done->blob && done->blob->len > 0)
+		ck_assert(record_decode(&arena, REC_REMOVALS, done->blob->data, done->blob->len, &reply.record, &why));
+	arena_free(&arena);
+	return horizon_of(&reply);
+}
+
 static void
 on_txn(void *context, const struct txn *txn)
 {
+	const int64_t horizon_ms = read_horizon();
+
 	(void)context;
+	if (horizon_ms < seen.horizon_ms)
+		invariant_break(cluster->invariant, "A3: the horizon has decreased");
+	seen.horizon_ms = horizon_ms;
 	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++) {
 		struct node node;
 
@@ -115,6 +136,8 @@ on_txn(void *context, const struct txn *txn)
 			continue;
 		}
 		seen.removed++;
+		if (find_creation_ms(change->czxid) > horizon_ms)
+			invariant_break(cluster->invariant, "A3: %s is newer than the horizon", change->path);
 		if (change->czxid <= store.mark)
 			continue;
 		seen.unrecorded++;
@@ -416,6 +439,40 @@ run_until_removed(void)
 	ck_assert_int_eq(seen.removed, seen.result_count);
 }
 
+/* In the second case, a held task keeps the segment, so that its results are examined one by one. */
+START_TEST(horizon_stays_behind_the_removals)
+{
+	begin(_i, true, SHORT_KEEP "," HISTORY);
+	ck_assert_int_eq(read_horizon(), 0);
+	for (int round = 0; round < 2; round++) {
+		if (_i == 1)
+			submit(1, true);
+		run_until_removed();
+		ck_assert_int_le(read_horizon(), find(QUEUE "/done")->stat.mtime_ms - MINUTE_MS);
+		restart_leader();
+	}
+	end();
+}
+END_TEST
+
+/* Older leaders write done without the horizon. */
+START_TEST(horizon_starts_from_the_last_removal)
+{
+	begin(0, true, SHORT_KEEP "," HISTORY);
+	submit(SEGMENT_TASKS, false);
+	run_ms(MINUTE_MS / 2);
+	person_write(cluster, QUEUE "/done", "{\"v\":1,\"removed\":[]}");
+	restart_leader();
+	run_ms(1000);
+	const int64_t written_ms = find(QUEUE "/done")->stat.mtime_ms;
+
+	run_ms(3 * MINUTE_MS);
+	ck_assert_int_eq(seen.removed, SEGMENT_TASKS);
+	ck_assert_int_eq(read_horizon(), written_ms);
+	end();
+}
+END_TEST
+
 START_TEST(history_without_a_store_delays_nothing)
 {
 	begin(0, false, SHORT_KEEP "," HISTORY);
@@ -500,6 +557,8 @@ story_archive(void)
 	tcase_add_loop_test(tcase, expired_results_wait_for_the_store, 0, 3);
 	tcase_add_test(tcase, quiet_queue_has_one_pass_a_day);
 	tcase_add_test(tcase, results_last_no_longer_than_their_records_would);
+	tcase_add_loop_test(tcase, horizon_stays_behind_the_removals, 0, 2);
+	tcase_add_test(tcase, horizon_starts_from_the_last_removal);
 	tcase_add_test(tcase, history_without_a_store_delays_nothing);
 	tcase_add_loop_test(tcase, periods_without_a_history_are_noted, 0, 3);
 	tcase_add_test(tcase, full_note_forgets_no_gap);

@@ -8,6 +8,8 @@
 
 #include "core/leader/rule.h"
 
+#define NO_HORIZON INT64_MAX
+
 struct result_set;
 struct txn;
 
@@ -39,6 +41,14 @@ bool archive_report_shortage(struct dispatcher *d, struct queue *queue, bool is_
 bool archive_lacks(const struct result_set *set);
 /* Notes that gap. txn must be the transaction that permits the removal, and takes no further operations. */
 void archive_add_gap(struct dispatcher *d, struct txn *txn, const struct result_set *set);
+
+/*
+ * Returns the time that each write of done must note; see core/model/horizon.h. Returns NO_HORIZON if there is none to
+ * note, because the queue has never had a history, or done cannot be read.
+ */
+int64_t archive_horizon(const struct queue *queue);
+/* Makes the horizon at least time_ms. Call it before the write of done that permits a removal. */
+void archive_raise_horizon(struct queue *queue, int64_t time_ms);
 
 /*
  * Returns whether the leader should ask the store for a pass. sets is the hash table of the queue's measured sets.

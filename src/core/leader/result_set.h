@@ -115,6 +115,7 @@ struct result_set {
 	int futile_sweeps;   /* consecutive sweeps that have removed nothing */
 	bool active; /* a write of done/<seg> or a sweep is in progress; the following members describe a removal */
 	enum removal_cause cause;
+	int64_t horizon_ms; /* that was noted for this removal; newer results must stay */
 	struct sweep *sweep;
 	struct creation survivor; /* with CAUSE_AGE: the oldest result that was too young */
 };
