@@ -7,6 +7,7 @@
  * change, so the cache is as current as the last message from the server. Three cases need more than that:
  *
  * - Definitions and results never change. They get no watch, and the least recently used ones are dropped.
+ *   Retention removes results, though, so one counts only while the cached state of done/<seg> shows that it exists.
  * - A watch on a znode that is never created would stay in the server. So a znode counts as absent if the cached
  *   listing of its parent lacks it.
  * - A data watch does not report the number of children, and a child watch does not report the data version. Where

@@ -86,6 +86,8 @@ struct zkq {
 		int32_t probe_acl_version; /* the cached ACL version of the last one */
 		int64_t probe_ms;          /* the earliest time of the next probe */
 		int64_t next_sample_ms;    /* when a changed znode may next be read for its mtime */
+		struct json_t *downloads;  /* of history/download_cache.c, the least recently used first; or NULL */
+		size_t download_bytes;
 	} cache;
 	int64_t last_reply_ms; /* when the server last answered, by link_now_ms() */
 	int64_t next_read_us;  /* when the request budget (the rate limit in cache.h) allows the next request */

@@ -3,7 +3,7 @@
  * scan.h: reads the records in the histories of queues from zkq-store.
  *
  * A scan lists the files, and downloads several at a time. Its memory is bounded whatever they contain. The functions
- * block the call, whose plan must be empty.
+ * block the call, whose plan must be empty. The rounds of cluster.watch reuse their downloads; see download_cache.h.
  */
 #pragma once
 
@@ -47,6 +47,7 @@ struct history_scan {
 	/* Results, which grow during the scan: */
 	int files_read, files_total;
 	int64_t records; /* that were visited */
+	int64_t bytes;   /* of the files, as far as they were decompressed */
 };
 
 /* Sets *is_kept to whether the queue has a history. Returns an error of call_read(). */

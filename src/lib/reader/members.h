@@ -10,8 +10,6 @@
 #define RETRY_CHAIN_MAX 1000    /* jobs along retry_of; forged results can form a cycle */
 #define MEMBER_SEPARATORS "/["  /* one of these follows the id of a job to name members */
 #define ALL_NUMBERS "0-9999999" /* up to MEMBER_NUMBER_MAX */
-/* The data version of done/<seg> from which retention may have removed some of its results; see PROTOCOL.md. */
-#define VERSION_REMOVING 2
 
 #define NO_JOB_MESSAGE "no such job, or its result was removed by retention"
 

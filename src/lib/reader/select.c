@@ -208,7 +208,12 @@ select_objects(struct zkq_call *call, const struct filter *filter, bool brief, l
 	if (json_object_get(call->request, "ids"))
 		return match_ids(call, filter, each, each, context);
 
-	struct task_list list = { .call = call, .filter = *filter, .brief = brief, .each = each, .context = context };
+	struct task_list list = { .call = call,
+		.filter = *filter,
+		.brief = brief,
+		.each = each,
+		.context = context,
+		.history_notes = call->reply };
 	const int error = list_tasks(&list);
 
 	tree_snapshot_free(&list.snapshot);
@@ -216,10 +221,12 @@ select_objects(struct zkq_call *call, const struct filter *filter, bool brief, l
 }
 
 static void
-add_object_to_page(void *pager, json_t *object)
+add_object_to_page(void *context, json_t *object)
 {
+	struct pager *pager = context;
 	struct selected task = { .text = get_string(object, "id"), .job_id = get_string(object, "job_id") };
 
+	pager->counts_all |= get_bool(object, "from_history");
 	task.problem = get_string(json_object_get(object, "error"), "message");
 	task.valid = !task.problem && id_parse(task.text, &task.id);
 	add_to_page(pager, &task);
@@ -246,7 +253,7 @@ select_check(struct zkq_call *call, const struct filter *filter)
 int
 select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context)
 {
-	struct pager pager = { .each = each, .context = context, .counts_all = filter->history };
+	struct pager pager = { .each = each, .context = context };
 	int error = select_check(call, filter);
 
 	if (error != ZKQ_OK)

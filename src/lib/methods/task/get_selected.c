@@ -68,7 +68,7 @@ get_selected(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_get = {
 	.name = "task.get",
-	.params = (const struct param[]){ SELECTOR_PARAMS, HISTORY_PARAM, TOTALS_PARAM,
+	.params = (const struct param[]){ SELECTOR_PARAMS, HISTORY_PARAMS, TOTALS_PARAM,
 	    { "earlier_members", .type = PARAM_BOOLEAN }, { 0 } },
 	.run = get_selected,
 	.reads = true,
@@ -89,7 +89,7 @@ const struct method method_task_select = {
 	.params =
 	    (const struct param[]){
 		SELECTOR_PARAMS,
-		HISTORY_PARAM,
+		HISTORY_PARAMS,
 		{ "earlier_members", .type = PARAM_BOOLEAN },
 		{ "scope", PARAM_STRING, .words = SCOPE_WORDS },
 		{ 0 },

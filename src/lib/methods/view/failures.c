@@ -19,6 +19,8 @@
 #include "core/model/error_line.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
+#include "lib/handle/connect.h"
+#include "lib/history/coverage.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
 #include "lib/reader/member_names.h"
@@ -559,6 +561,33 @@ open_failures_free(struct open_failures *failures)
 	free(failures->list);
 }
 
+/* The history does not show which failures are open, so this method never reads it. */
+static int
+note_omitted_history(struct zkq_call *call, int64_t since_ms)
+{
+	const char *only = get_string(call->request, "queue");
+	const struct zk_reply *queues = call_list(call, node_plain(NODE_QUEUES));
+	int error = call_await(call);
+	int64_t horizon_ms = 0;
+
+	if (error != ZKQ_OK)
+		return error;
+	const struct zk_reply **records = call_get_children(call, queues, NODE_QUEUE, REC_QUEUE);
+
+	error = call_await(call);
+	for (; error == ZKQ_OK && *records && !horizon_ms; records++) {
+		const char *name = (*records)->node.queue;
+
+		if ((only && strcmp(name, only) != 0) || !call_sees_queue(call, name))
+			continue;
+		if (has_record(*records) && queue_has_history(&(*records)->record.queue))
+			error = history_find_horizon(call, name, since_ms, &horizon_ms);
+	}
+	if (horizon_ms)
+		put_bool(call->reply, "history_omitted", true);
+	return error;
+}
+
 static int
 list_failures(struct zkq_call *call, const json_t *request)
 {
@@ -566,9 +595,12 @@ list_failures(struct zkq_call *call, const json_t *request)
 	const int64_t period_ms =
 	    get_string(request, "since") ? 0 : get_ms(request, "period_seconds", PROBLEM_PERIOD_MS);
 	const int64_t until_ms = get_string(request, "until") ? get_time(request, "until") : INT64_MAX;
-	const int error = read_failures(call, period_ms, get_time(request, "since"), until_ms, &open);
+	const int64_t since_ms = get_time(request, "since");
+	int error = read_failures(call, period_ms, since_ms, until_ms, &open);
 
 	open_failures_free(&open);
+	if (error == ZKQ_OK)
+		error = note_omitted_history(call, since_ms ? since_ms : ensemble_clock_now(call->handle) - period_ms);
 	if (error != ZKQ_OK)
 		return error;
 
