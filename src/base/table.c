@@ -290,9 +290,12 @@ table_print(struct table *table, FILE *out, bool header, bool color, int width)
 	int position = 0;
 
 	header &= !table->continued;
-	for (int i = table->shown_count - 1; i >= 0 && !table->chosen && !table->continued; i--)
-		if (table->columns[table->shown[i]].optional && (width == 0 || !has_values(table, table->shown[i])))
+	for (int i = table->shown_count - 1; i >= 0 && !table->chosen && !table->continued; i--) {
+		const struct table_column *column = &table->columns[table->shown[i]];
+
+		if (column->hidden || (column->optional && (width == 0 || !has_values(table, table->shown[i]))))
 			omit_column(table, i);
+	}
 	if (width > 0)
 		fit_to_width(table, width);
 	for (int i = 0; header && i < table->shown_count; i++)

@@ -17,10 +17,11 @@ struct table_column {
 	const char *field; /* the column's name for table_choose() */
 	bool extra;        /* shown only if chosen explicitly; such columns come last */
 	bool optional;     /* unless chosen, shown only on a terminal, and only if a cell is not NULL */
-	int drop;          /* on a narrow terminal, columns are omitted in this order, starting at 1; 0 = never */
-	int least;         /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
-	bool dotted;       /* unless chosen, a narrow terminal shows only what follows the last dot of each cell */
-	bool whole;        /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
+	bool hidden; /* not printed unless chosen; unlike extra, this may change until the first rows are printed */
+	int drop;    /* on a narrow terminal, columns are omitted in this order, starting at 1; 0 = never */
+	int least;   /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
+	bool dotted; /* unless chosen, a narrow terminal shows only what follows the last dot of each cell */
+	bool whole;  /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
 };
 
 /* Creates an empty table. columns must stay valid until table_free(). */

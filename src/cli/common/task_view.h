@@ -11,6 +11,8 @@
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 144) /* has room for the longest name of a stage, and an index */
 #define TASK_COLUMNS 32
 #define SCHEDULED_COLUMN 4
+#define AGE_COLUMN 6
+#define ENDED_COLUMN 7
 /* The totals of a larger job take more than a few seconds. */
 #define TOTALS_MAX 50000
 

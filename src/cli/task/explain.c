@@ -15,7 +15,7 @@
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	HISTORY_ROW,
+	HISTORY_ROWS,
 	{ 0 },
 };
 

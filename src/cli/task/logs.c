@@ -23,7 +23,7 @@ static int lines, attempt;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	HISTORY_ROW,
+	HISTORY_ROWS,
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
@@ -252,6 +252,7 @@ cmd_logs(int argc, char **argv)
 	if (choice.states || !follow)
 		ids_run_states = choice.states ? choice.states : STARTED_STATES;
 	choice.no_inbox_names = choice.members = true;
+	history_use.automatic = SEARCH_OR_FAIL;
 	int code = selector_request(argv, request);
 
 	if (code == EXIT_OK)

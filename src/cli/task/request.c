@@ -180,6 +180,7 @@ resolve_selector(const struct request_command *command, json_t *selector)
 	put_string(request, "scope", command->scope);
 	if (cli_try("task.select", request, on_candidate, &candidates, &reply) != ZKQ_OK)
 		return cli_report(reply);
+	history_use_report(reply, NULL);
 
 	const int count = (int)json_array_size(candidates.ids);
 	if (count == 0)
@@ -219,6 +220,7 @@ request_command_run(const struct request_command *command, char **operands, json
 	cli_cancel_on_signal();
 	const int error = cli_try(command->method, request, on_item, (void *)command, &reply);
 	clear_progress();
+	history_use_report(reply, NULL);
 
 	if (state.items == 0) {
 		const bool may_be_mistyped =

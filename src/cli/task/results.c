@@ -18,7 +18,7 @@ static int max_count;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	HISTORY_ROW,
+	HISTORY_ROWS,
 	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all tasks, ended or not" },
 	{ .name = "ended",
 	    .kind = OPTION_FLAG,
@@ -131,6 +131,7 @@ build_request(int argc, char **argv, json_t *request)
 	if (argc == 0 && !all && !max_count && !selector_has_filter())
 		return selector_missing();
 	choice.members = true;
+	history_use.automatic = SEARCH_OR_FAIL;
 	return selector_request(argv, request);
 }
 
@@ -150,7 +151,7 @@ static int
 cmd_results(int argc, char **argv)
 {
 	struct printer printer = { 0 };
-	json_auto_t *request = choice.history ? progress_request() : json_object();
+	json_auto_t *request = progress_request();
 	int code = choose_format(&printer);
 
 	if (code == EXIT_OK)

@@ -15,7 +15,7 @@ static bool brief;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	HISTORY_ROW,
+	HISTORY_ROWS,
 	{ .name = "short", .kind = OPTION_FLAG, .into = &brief, .help = "print one line for each task" },
 	{ 0 },
 };

@@ -151,6 +151,7 @@ class RealRecords(Case):
         """Does what retention would do, after the store has recorded the results. only is the token of a job."""
         historyfiles.run_pass(self.cluster)
         done = self.cluster.root + "/queues/default/done/"
+        self.cluster.client.set(done[:-1], b'{"v":1,"removed":[]}')
         for segment in self.cluster.children(done[:-1]):
             for _ in range(2):
                 self.cluster.client.set(done + segment, self.cluster.client.get(done + segment)[0] or b"")
@@ -231,7 +232,7 @@ class RealRecords(Case):
             self.assertEqual(self.zkq("logs", *options, self.done).stdout, "hello\n")
         self.assertEqual(self.zkq("logs", "--follow", self.retry).stdout, self.zkq("logs", self.retry).stdout)
         for command in "show", "logs", "get":
-            self.assertIn("zkq status --history --name=partial", self.zkq(command, "partial", code=1).stderr)
+            self.assertIn("add --history", self.zkq(command, "partial", code=1).stderr)
         self.zkq("wait", self.done, self.retry)
         self.zkq("get", "--apply", self.done)
         self.zkq("get", "--directory=got", self.retry)

@@ -22,6 +22,7 @@ FALLBACKS = {
     ("schedule.set", "known_followers"),
     ("store.problems", None),
     ("task.measure", None),
+    *(("task." + name, "auto_history") for name in ("explain", "get", "list", "select", "wait")),
 }
 DEADLINE_S = 120
 

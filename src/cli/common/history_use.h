@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * history_use.h: when a command searches the history, and what it prints if its answer may lack tasks. See "The
+ * contract" in zkq-history(7).
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+/* What a command does if a period, a schedule or a name needs the history, and the user has given no option. */
+enum automatic_search {
+	SEARCH_NEVER,   /* the default, for commands that change tasks */
+	SEARCH_OR_FAIL, /* a history that cannot be read is an error */
+	SEARCH_OR_WARN, /* it is only a warning */
+};
+
+extern struct history_use {
+	bool always, never;              /* the options --history and --no-history */
+	enum automatic_search automatic; /* a command with HISTORY_ROWS sets it before it selects tasks */
+	bool needs_since;                /* --schedule and --until alone cause no automatic search */
+} history_use;
+
+/* Only for commands that change no task. */
+/* clang-format off */
+#define HISTORY_ROWS \
+	{ .name = "history", .kind = OPTION_FLAG, .into = &history_use.always, \
+	    .help = "search all of the queues' history, which has older results" }, \
+	{ .name = "no-history", .kind = OPTION_FLAG, .into = &history_use.never, \
+	    .help = "do not search it, even for a period, schedule or name" }
+/* clang-format on */
+
+/* Returns whether the command may search the history unasked. */
+bool history_use_is_automatic(void);
+/* If so, lets a request with a selector search the history as far as that is needed. */
+void history_use_allow(json_t *request);
+/*
+ * Prints on standard error what a reply, which may be NULL, has noted about the history: that it was left out, is
+ * unreadable, or has lost records. word is the name that was looked up, or NULL for a list.
+ */
+void history_use_report(const json_t *reply, const char *word);
