@@ -10,7 +10,8 @@ import { T } from './strings.js';
 import { liveTasks, liveWatch } from './tasks.js';
 import { factSection, link, notice, objectHeading } from './widgets.js';
 
-const SHOWN_SETTINGS = 'limit max_priority waiting_max weight policy retain_age retain_count retain_bytes'.split(' ');
+const SHOWN_SETTINGS =
+	'limit max_priority waiting_max weight policy retain_age retain_count retain_bytes keep_history'.split(' ');
 const PRIORITY_MAX = 9;
 const NO_LIMIT = 1e12; // the default of retain_count and retain_bytes
 const S = T.queuePage;
@@ -67,6 +68,7 @@ function settings(queue) {
 		[S.weight, queue.weight],
 		[S.policy, queue.policy],
 		[S.retention, retain_age && retention],
+		[S.history, 'keep_history' in config && S.historyKept(queue.keep_history_seconds)],
 		[T.definition.alerts, alerts(config)],
 		[T.definition.options, options(config, SHOWN_SETTINGS)],
 		[T.definition.changed, T.changed(queue.changed, config.by)],

@@ -4,7 +4,7 @@
 import { call } from './api.js';
 import { h } from './dom.js';
 import { shellLine, when } from './format.js';
-import { itemAddress, listRequest } from './jobs.js';
+import { historyWarnings, itemAddress, listRequest } from './jobs.js';
 import { address, go, page, param, queueAddress, setQuery, taskAddress, workerAddress } from './page.js';
 import { problemAddress, problemMark } from './problems.js';
 import { resolveTime } from './range.js';
@@ -46,7 +46,7 @@ async function searchTasks(request, signal) {
 	for (let examined = -1; ; examined = search.tasks.examined) {
 		await fetchInto('tasks', 'task.list', request, signal);
 		const reply = search?.tasks;
-		if (signal.aborted || !reply?.unexamined) return;
+		if (signal.aborted || !reply?.unexamined || reply.history_searched_since) return;
 		if (reply.items.length >= PER_SECTION || reply.examined <= examined) return;
 	}
 }
@@ -234,6 +234,7 @@ export function searchDialog(overview) {
 			}),
 			h('span.second.cut', status),
 		),
+		search.tasks && historyWarnings(search.tasks).map(text => h('p.second', text)),
 		all.length
 			? h(
 					'div',

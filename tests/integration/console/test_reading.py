@@ -6,7 +6,7 @@ import unittest
 
 from console.pages import office_views, open_console
 from console.test_actions import act
-from harness import democlusters, plantedhistory, stories
+from harness import democlusters, historyfiles, plantedhistory, stories
 from harness.browser import Keys
 from harness.democlusters import DAY, iso
 from harness.workday import Workday
@@ -115,15 +115,30 @@ class History(unittest.TestCase):
     def test_records(self):
         with open_console(democlusters.start_empty, "--allow-actions") as (cluster, _, page):
             task = "default.900.aaaaaaaaaaaa"
-            cluster.store()
+            store = cluster.store()
+            cluster.leader().terminate()
             cluster.zkq("queue", "set", "default", "--keep-history=400d")
             line = plantedhistory.make_line(task, "2026-03-01", state="failed", exit=3, name="old", command="old.sh")
             plantedhistory.plant(cluster, "900/2026-03-01.0", line)
             page.visit("/jobs", "No jobs or tasks found.")
-            page.click(".spread input[type=checkbox]")
+            historyfiles.set_horizon(cluster, "2026-04-01")
             page.wait(lambda: page.run(LISTED_IDS) == [task], "the record is listed")
             page.visit("/task/" + task, "the history of its queue", "old.sh")
             self.assertNotIn("zkq retry", page.text())
+            page.visit("/failures?since=all", "No open failures.", "Failures in the history", "old")
+            self.assertEqual(page.layout_problems([390, 1440]), [])
+            page.visit("/queue/default", "kept for 400 d")
+            self.assertNotIn("keep_history", page.text())
+
+            lines = (plantedhistory.make_line("default.901.%012d" % i, "2026-03-10") for i in range(30000))
+            plantedhistory.plant(cluster, "901/2026-03-10.0", *lines)
+            historyfiles.run_pass(cluster)
+            page.visit("/jobs?name=old&utc=1", "found so far", "Searched the history back to 10 Mar 2026")
+            page.click(".footer a")
+            page.wait_for_text("does not refresh itself", "searched for the whole period")
+            self.assertEqual(page.run(LISTED_IDS), [task])
+            store.terminate()
+            page.visit("/jobs?since=2026-02-01", "Older tasks may be missing: cannot read the history")
 
     @stories.slow
     def test_time_range(self):

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reads the files of a queue's history without zkq, and takes the leader's part in the handshake."""
+import calendar
 import gzip
 import json
+import time
 
 DEADLINE_S = 120
 
@@ -37,6 +39,13 @@ def run_pass(cluster, queue="default"):
     """Returns when all results that exist now have records."""
     zxid = request_pass(cluster, queue)
     cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
+
+
+def set_horizon(cluster, day, queue="default"):
+    """Notes that the removed results have ended before a day, such as 2026-03-01. No dispatcher may write meanwhile."""
+    horizon_ms = 1000 * calendar.timegm(time.strptime(day, "%Y-%m-%d"))
+    record = {"v": 1, "removed": [], "horizon_ms": horizon_ms}
+    cluster.client.set("%s/queues/%s/done" % (cluster.root, queue), json.dumps(record).encode())
 
 
 def gaps(cluster, queue="default"):
