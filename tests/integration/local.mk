@@ -188,12 +188,15 @@ EXTRA_DIST += \
 	%D%/selftest/log_checkers.py \
 	%D%/selftest/test_servers.py \
 	%D%/store/__init__.py \
+	%D%/store/readers.py \
 	%D%/store/test_access.py \
 	%D%/store/test_archiver.py \
+	%D%/store/test_before_and_after.py \
 	%D%/store/test_bucket.py \
 	%D%/store/test_cleanup.py \
 	%D%/store/test_history_files.py \
 	%D%/store/test_history_read.py \
+	%D%/store/test_history_search.py \
 	%D%/store/test_input.py \
 	%D%/store/test_large.py \
 	%D%/store/test_output.py \

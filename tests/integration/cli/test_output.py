@@ -1480,7 +1480,7 @@ def listing():
         ["status", "--count=1"],
         "exit,ID",
         "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
-        "id, name, queue, state, scheduled, try, age, time, cpu, mem, where, worker",
+        "id, name, queue, state, scheduled, try, age, ended, time, cpu, mem, where, worker",
     )
     fields(
         ["status", "default.1.bbbbbbbbbbbb"], "exit,output", "EXIT  OUTPUT\n   2  no such table: users\n", "id, name"

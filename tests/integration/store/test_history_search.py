@@ -1,0 +1,257 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests when clients search the history unasked, and what they say if they do not.
+
+The tests stop the dispatcher and play its part, so that they need not wait for retention.
+"""
+import json
+import signal
+import subprocess
+import sys
+import time
+
+from harness import historyfiles, manpages, stories
+from harness.httpclient import Events, Web
+from harness.plantedhistory import make_line
+from store.test_history_read import DEADLINE_S, Case
+
+HINT = "the history was left out"
+LOSS = "is incomplete"
+FAILED, DONE = "default.900.aaaaaaaaaaaa", "default.901.bbbbbbbbbbbb"
+STARTED_S = time.time()
+
+
+def day(days_ago):
+    return time.strftime("%Y-%m-%d", time.gmtime(STARTED_S - days_ago * 86400))
+
+
+class Search(Case):
+    def write(self, name, **record):
+        self.cluster.client.set(self.cluster.root + "/queues/default/" + name, json.dumps({"v": 1} | record).encode())
+
+    def remove(self, *tasks):
+        """Removes results as retention would. The horizon becomes the time of the last one."""
+        historyfiles.run_pass(self.cluster)
+        client, paths = self.cluster.client, list(map(self.cluster.result_path, tasks))
+        self.write("done", horizon_ms=max(client.exists(path).ctime for path in paths))
+        for path in paths:
+            parent = path.rpartition("/")[0]
+            for _ in range(2):
+                client.set(parent, client.get(parent)[0] or b"")
+            client.delete(path)
+
+    def run_task(self, *arguments):
+        return self.zkq("submit", "--wait", *arguments, code=None).stdout.strip()
+
+    def plant_old_tasks(self):
+        """Plants a failure of 40 days ago, and a success of 20 days ago. Returns the id of a task in ZooKeeper."""
+        recent = self.run_task("--name=recent", "false")
+        self.dispatcher.terminate()
+        run = {"name": "old", "schedule": "nightly"}
+        self.plant("900/%s.0" % day(40), make_line(FAILED, day(40), state="failed", exit=3, **run))
+        self.plant("901/%s.0" % day(20), make_line(DONE, day(20), **run))
+        self.write("cursors", history_gaps=[])
+        historyfiles.set_horizon(self.cluster, day(7))
+        historyfiles.run_pass(self.cluster)
+        return recent
+
+    def check(self, line, ids, message=None):
+        """Checks the ids that a command lists, and that it prints either this message or none."""
+        done = self.zkq(*line.split(), "--no-header", "--output=id")
+        self.assertEqual(done.stdout.split(), ids, line)
+        self.assertRegex(done.stderr, message or r"\A\Z", line)
+
+    def test_lists(self):
+        recent = self.plant_old_tasks()
+        self.check("status --since=60d", [recent, DONE, FAILED])
+        self.check("status --until=30d", [FAILED])
+        self.check("results --schedule=nightly", [FAILED, DONE])
+        self.check("status --since=60d --no-history", [recent])
+        self.check("status --all", [recent], HINT)
+        self.check("status --all --count=2", [recent], HINT)
+        self.check("status --all --quiet", [recent])
+        self.zkq("status", "--history", "--no-history", code=64)
+        self.assertRegex(self.zkq("status", "--since=30d").stdout, "TRY +ENDED +TIME(?s:.*)%s 12:00:00" % day(20))
+        self.assertRegex(self.zkq("status", "--since=1d").stdout, "TRY +AGE +TIME")
+
+        self.zkq("wait", "--since=60d", "--until=1d", code=3)
+        self.assertIn(HINT, self.zkq("wait", "--until=1d").stderr)
+        self.assertIn(HINT, self.zkq("wait", "--schedule=nightly", code=125).stderr)
+        for command in ["retry"], ["retry", "--dry-run"], ["retry", "--env=A=b"], ["dismiss", "--yes"]:
+            self.assertEqual(self.zkq(*command, "--since=60d", "--name=old", code=1).stderr.count(HINT), 1, command)
+        self.assertNotIn(HINT, self.zkq("retry", "--dry-run", recent).stderr)
+        self.check_programs()
+        self.check_without_store(recent)
+
+    def check_programs(self):
+        web = Web(self.cluster)
+        self.assertTrue(web("GET", "/v1/tasks?scope=all")["history_omitted"])
+        for method in "task.get", "failure.list":
+            for days_ago in 60, 3:
+                reply = web("POST", "/v1/" + method, {"since": day(days_ago) + "T00:00:00Z"})
+                self.assertEqual("history_omitted" in reply.json, days_ago == 60)
+                self.assertNotIn(FAILED.encode(), reply.body)
+        for more in "", "history=False":
+            done = subprocess.run(
+                [sys.executable, "-c", "import zkq; zkq.Client().tasks(scope='all', %s)" % more],
+                env=self.cluster.environment | manpages.python_environment(),
+                capture_output=True,
+                text=True,
+                check=True,
+            )
+            self.assertEqual(HINT in done.stderr, not more)
+
+    def check_without_store(self, recent):
+        self.store.terminate()
+        for line in "", "--since=3d", "recent", "--all --count=1", "--since=60d --count=1":
+            self.check("status " + line, [recent])
+        self.assertIn("older results that may match", self.zkq("status", "--since=60d", "--count=1").stdout)
+        done = self.zkq("status", "--quiet", "--since=60d")
+        self.assertIn(recent, done.stdout)
+        self.assertRegex(done.stderr, "warning: .*cannot read the history")
+        for line in "status --json", "status --output=id", "status --history", "results --csv", "logs":
+            self.assertNotIn(recent, self.zkq(*line.split(), "--since=60d", code=69).stdout)
+        self.zkq("wait", "--since=60d", "--until=1d", code=125)
+
+        self.zkq("queue", "set", "default", "--replace")
+        for line in "--since=60d", "--all":
+            self.check("status " + line, [recent])
+
+    def test_names(self):
+        self.run_task("--name=backup", "false")
+        self.run_task("--name=report", "true")
+        later = [self.run_task("--name=" + name, "true") for name in ("backup", "report", "gone")]
+        self.dispatcher.terminate()
+        self.remove(*later)
+        self.check("status backup report", later[:2])
+        self.assertEqual(self.zkq("status", "--outcome", "--no-history", "backup").stdout, "failed\n")
+        self.zkq("wait", "backup")
+        self.assertIn(HINT, self.zkq("retry", "--dry-run", "backup").stderr)
+        self.assertIn(HINT, self.zkq("status", "--outcome", "gone", code=1).stderr)
+        self.assertEqual(self.zkq("status", "--outcome", "--history", "gone").stdout, "success\n")
+
+        self.store.terminate()
+        self.assertEqual(self.zkq("status", "--outcome", "backup", code=69).stdout, "")
+        self.assertRegex(self.zkq("status", "backup").stderr, "warning: .*cannot read the history")
+
+    def test_runs(self):
+        def run(name, days_ago):
+            task = self.zkq("cron", "run", "--wait", "--date=" + day(days_ago), name).stdout.split()[0]
+            rows = lambda: json.loads(self.zkq("cron", "show", "--json", name).stdout)["items"][0]["last"]
+            self.cluster.wait(lambda: not any(row.get("live") for row in rows()), DEADLINE_S, "the outcome is noted")
+            return task
+
+        for name in "load", "mart", "fresh":
+            self.zkq("cron", "set", name, "--at=02:30", "--tz=UTC", "true")
+            self.zkq("cron", "pause", name)
+        latest, only, backfill, fresh = run("load", 2), run("mart", 2), run("load", 5), run("fresh", 2)
+        self.dispatcher.terminate()
+        self.remove(latest, only)
+        self.check("status -q load mart", [latest, only])
+        self.check("status -q load@%s load@%s" % (day(2), day(5)), [latest, backfill])
+        self.assertIn(HINT, self.zkq("retry", "load@" + day(2), code=1).stderr)
+
+        self.store.terminate()
+        self.check("status -q fresh load@" + day(5), [fresh, backfill])
+        self.zkq("status", "load@" + day(2), code=69)
+
+    def test_losses(self):
+        def note(first, last, **more):
+            gap = {"until": day(last) + "T00:00:00Z"} | ({"from": day(first) + "T00:00:00Z"} if first else {})
+            self.write("cursors", history_gaps=[gap | more])
+
+        everything = [self.plant_old_tasks(), DONE, FAILED]
+        note(None, 50)
+        self.check("status --history", everything)
+        note(500, 450, lost=True)
+        self.check("status --history", everything)
+        note(32, 30)
+        self.check("status --history", everything, LOSS)
+        note(32, 30, lost=True)
+        self.check("status --since=60d", everything, LOSS)
+        self.check("status --since=60d --quiet", everything)
+        self.check("status --since=25d", everything[:2])
+        self.check("status --history --count=2", everything[:2])
+        self.check("status --until=35d", [FAILED])
+
+    @stories.direct
+    def test_import_and_reset_raise_the_horizon(self):
+        self.cluster.wait(lambda: self.cluster.record("/zkq/queues/default/done"), DEADLINE_S, "the first horizon")
+        early = self.run_task("true")
+        self.zkq("admin", "export", "--file=export")
+        late = self.run_task("true")
+        historyfiles.run_pass(self.cluster)
+        self.check("status --all", [late, early])
+        self.store.terminate()
+        self.zkq("admin", "reset-store")
+        self.check("status --all", [late, early], HINT)
+
+        self.zkq("admin", "import", "--file=export", "--root=/copy")
+        self.cluster.root = "/copy"
+        self.cluster.store("s2")
+        self.check("status --root=/copy --since=1h", [late, early], LOSS)
+        self.check("status --root=/copy " + late, [late])
+
+    def test_record_in_a_segment_without_removals(self):
+        """A restore leaves such records."""
+        task = self.run_task("true").rpartition(".")[0] + ".aaaaaaaaaaaa"
+        self.plant("%s/%s.0" % (task.split(".")[1], day(1)), make_line(task, day(1)))
+        self.check("status " + task, [task])
+
+    @stories.direct
+    @stories.slow
+    def test_wait_finds_a_displaced_result(self):
+        """A client that has missed a result checks only once a minute whether the task still exists."""
+        first, task = self.run_task("true"), self.client.submit("--hold", "true")
+        command = self.client.command() + ["wait", "--json", "--queue=default"]
+        with subprocess.Popen(command, env=self.cluster.environment, stdout=subprocess.PIPE, text=True) as waiter:
+            try:
+                self.assertIn(first, waiter.stdout.readline())
+                stories.suspend(waiter.pid)
+                self.zkq("release", task)
+                self.zkq("wait", task)
+                self.remove(task)
+                waiter.send_signal(signal.SIGCONT)
+                self.assertEqual(waiter.wait(DEADLINE_S), 0)
+            finally:
+                waiter.kill()
+
+    def watch(self, web, request):
+        """Returns a function that waits until the reply of task.list meets a condition."""
+        events = Events(web, ("task.list", request))
+        self.addCleanup(events.close)
+        return lambda condition: events.until(lambda: any(map(condition, events.replies.values())))
+
+    def test_watch_notices_a_removal(self):
+        tasks = [self.run_task("true") for _ in range(2)]
+        self.dispatcher.terminate()
+        until = self.watch(Web(self.cluster), {"ids": tasks})
+        until(lambda reply: len(reply["items"]) == 2)
+        for index, task in enumerate(tasks):
+            self.remove(task)
+            until(lambda reply: reply["items"][index].get("from_history"))
+
+    def test_watch_reads_each_file_once(self):
+        def lists(*ids):
+            return lambda reply: [item["id"] for item in reply["items"]] == list(ids)
+
+        recent = self.plant_old_tasks()
+        until = self.watch(Web(self.cluster), {"scope": "all", "auto_history": "optional"})
+        until(lists(recent, DONE, FAILED))
+        name = self.name_file("901/%s.0.jsonl.gz" % day(20))
+        self.cluster.objects.write(name, bytes(len(self.cluster.objects.read(name))))
+
+        # A new file is read, and the one that is now damaged is not.
+        added = "default.902.cccccccccccc"
+        self.plant("902/%s.0" % day(10), make_line(added, day(10)))
+        historyfiles.run_pass(self.cluster)
+        until(lists(recent, added, DONE, FAILED))
+
+    def test_limited_search(self):
+        self.plant_old_tasks()
+        self.plant("902/%s.0" % day(30), *(make_line("default.902.%012d" % i, day(30)) for i in range(600)))
+        # These stand for the records whose results are still in ZooKeeper.
+        self.plant("903/%s.0" % day(2), *(make_line("default.903.%012d" % i, day(2)) for i in range(600)))
+        request = {"scope": "all", "name": "*ld", "auto_history": "optional", "max_examined": 10}
+        reply = Web(self.cluster)("POST", "/v1/task.list", request)
+        self.assertEqual([item["id"] for item in reply["items"]], [DONE])
+        self.assertEqual(reply["history_searched_since"][:10], day(29))
