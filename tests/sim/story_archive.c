@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's side of "The history of results" in PROTOCOL.md. The store is imitated: it only publishes its mark, some
- * time after each request. Every removal of a result is checked against the invariants A1 and A3.
+ * time after each request. Every removal of a result is checked against the invariants A1 and A4.
  */
 #include "story.h"
 
@@ -121,7 +121,7 @@ on_txn(void *context, const struct txn *txn)
 
 	(void)context;
 	if (horizon_ms < seen.horizon_ms)
-		invariant_break(cluster->invariant, "A3: the horizon has decreased");
+		invariant_break(cluster->invariant, "A4: the horizon has decreased");
 	seen.horizon_ms = horizon_ms;
 	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++) {
 		struct node node;
@@ -137,7 +137,7 @@ on_txn(void *context, const struct txn *txn)
 		}
 		seen.removed++;
 		if (find_creation_ms(change->czxid) > horizon_ms)
-			invariant_break(cluster->invariant, "A3: %s is newer than the horizon", change->path);
+			invariant_break(cluster->invariant, "A4: %s is newer than the horizon", change->path);
 		if (change->czxid <= store.mark)
 			continue;
 		seen.unrecorded++;
