@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reads the files of a queue's history without zkq, and takes the leader's part in the handshake."""
+import calendar
 import gzip
 import json
 import signal
+import time
 
 DEADLINE_S = 120
 
@@ -58,6 +60,13 @@ def losses(cluster):
     """Returns the start and the end of each period that zkq usage reports as lost."""
     missing = json.loads(cluster.zkq("usage", "--json", "--since=0").stdout)["missing"]
     return [(one.get("since"), one["until"]) for one in missing if one.get("cause") == "lost"]
+
+
+def set_horizon(cluster, day, queue="default"):
+    """Notes that the removed results have ended before a day, such as 2026-03-01. No dispatcher may write meanwhile."""
+    horizon_ms = 1000 * calendar.timegm(time.strptime(day, "%Y-%m-%d"))
+    record = {"v": 1, "removed": [], "horizon_ms": horizon_ms}
+    cluster.client.set("%s/queues/%s/done" % (cluster.root, queue), json.dumps(record).encode())
 
 
 def gaps(cluster, queue="default"):
