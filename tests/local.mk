@@ -49,3 +49,4 @@ include %D%/model/local.mk
 include %D%/mutation/local.mk
 include %D%/sim/local.mk
 include %D%/unit/local.mk
+include %D%/worlds/local.mk

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the leader's placement rounds on a world, in virtual time. */
+#pragma once
+
+#include "tests/worlds/judge.h"
+
+/*
+ * Runs the world for END_S. The seed determines the run times and the choices of the policy. Exits with status 2 if a
+ * task starts without room or beyond a limit.
+ */
+struct verdict play_world(const struct world *played, uint64_t seed);
