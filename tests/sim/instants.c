@@ -213,6 +213,18 @@ is_queue_deleted(const struct tree *tree, const char *root)
 	return !queue || (queue->blob && strstr(queue->blob->data, "\"deleted\":true"));
 }
 
+#define LIVE_MAX 200 /* as in rule R1 of PROTOCOL.md */
+
+/* Returns whether this is the oldest regular try of a full cursor, which R1 exempts. */
+static bool
+may_be_dropped(const struct rec_cursor *cursor, int index)
+{
+	for (int i = 0; i < cursor->live_count && cursor->live_count >= LIVE_MAX; i++)
+		if (!cursor->live[i].by_user)
+			return i == index;
+	return false;
+}
+
 /* Later runs wait for the tries in the cursor, even after the schedule has been removed and created again. */
 static void
 check_tries_stay(struct invariant *invariant, const struct tree *tree, const char *root, const struct change *change)
@@ -221,6 +233,7 @@ check_tries_stay(struct invariant *invariant, const struct tree *tree, const cha
 
 	for (int i = 0; old && i < old->live_count; i++)
 		if (is_in_tasks(tree, root, &old->live[i].id) &&
+		    !(change->kind != CHANGE_DELETE && may_be_dropped(old, i)) &&
 		    (change->kind == CHANGE_DELETE || !strstr(change->blob->data, old->live[i].id.token)))
 			invariant_break(invariant, "%s forgets an unfinished run", change->path);
 }
