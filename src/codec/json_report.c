@@ -27,7 +27,8 @@
 /* ---- candidates ---- */
 
 /* Field name for each enum leader_fact_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
-static const char *const known_keys[KNOWN_KINDS] = { "excluded", "distrusted", "unreadable", "reserved", "preempting" };
+static const char *const known_keys[KNOWN_KINDS] = { "excluded", "distrusted", "unreadable", "keeping_places",
+	"reserved", "preempting" };
 
 /* The beginnings are in an object of their own, because older versions expect only a task id for each worker. */
 static void

@@ -221,6 +221,7 @@ EXTRA_DIST += \
 	%D%/versions/test_history_read.py \
 	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
+	%D%/versions/test_placement.py \
 	%D%/versions/test_skip_on.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_upgrade.py \

@@ -313,15 +313,15 @@ END_TEST
 
 /* Makes the leader publish that w1 has been reserved for the task. minutes < 0 omits the time, like version 1.0. */
 static void
-publish_reservation(const char *task, int minutes)
+publish_reservation(const char *task, int minutes, bool keeps_places)
 {
 	char since[25], record[400];
 
 	time_write(link_wall_ms() - minutes * 60000LL, since);
 	snprintf(record, sizeof record,
 	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true,\"reserved\":{\"w1.abcdefgh\":\"%s\"},"
-	    "\"%s\":{\"w1.abcdefgh\":\"%s\"}}",
-	    task, minutes < 0 ? "ignored" : "reserved_since", since);
+	    "\"%s\":{\"w1.abcdefgh\":\"%s\"},\"%s\":{\"w1.abcdefgh\":\"%s\"}}",
+	    task, minutes < 0 ? "ignored" : "reserved_since", since, keeps_places ? "keeping_places" : "unknown", task);
 	ck_assert_int_eq(do_op(OP_SET, "/zkq/candidates/00000000000000000000000000000000-n_0000000001", record, 0),
 	    RC_OK);
 }
@@ -336,15 +336,47 @@ START_TEST(a_reservation_keeps_slots_idle)
 	submit_json("'cpus':4");
 	strcpy(wide, id);
 	submit_json("'cpus':4");
-	publish_reservation(wide, 61);
+	publish_reservation(wide, 61, false);
 	ck_assert_str_eq(problems("code"), ""); /* no other task could use the idle slots */
 	submit_one();
 	ck_assert_str_eq(problems("code subject"), "ReservationStalled:endless");
 	ck_assert_ptr_nonnull(strstr(problems("detail"), wide));
-	publish_reservation(wide, 59);
+	publish_reservation(wide, 59, false);
 	ck_assert_str_eq(problems("code"), "");
-	publish_reservation(wide, -1);
+	publish_reservation(wide, -1, false);
 	ck_assert_str_eq(problems("code"), "");
+}
+END_TEST
+
+/* The reserving task waits for a GPU, so it keeps no slots. */
+START_TEST(a_reservation_keeps_a_place_idle)
+{
+	char keeper[ZKQ_ID_SIZE];
+
+	amount_add(&worker_has.resources, GPU, UNIT);
+	start_daemons();
+	memset(&worker_has, 0, sizeof worker_has);
+	submit_json("'name':'endless','resources':{'gpu':1},'limits':{'db':2}");
+	claim(1);
+	submit_json("'cpus':2,'resources':{'gpu':1},'limits':{'db':2}");
+	strcpy(keeper, id);
+	publish_reservation(keeper, 61, true);
+	ck_assert_str_eq(problems("code"), ""); /* no other task wants the place */
+	submit_json("'limits':{'db':2}");
+	ck_assert_str_eq(problems("code subject"), "ReservationStalled:endless");
+	ck_assert_ptr_nonnull(strstr(problems("detail"), "cannot use a place in the limit db"));
+
+	ck_assert_int_eq(invoke("task.explain", "{'ids':['%s','%s']}", id, keeper), ZKQ_OK);
+	const json_t *limit = json_array_get(json_object_get(item_at(0), "limits"), 0);
+	ck_assert_pstr_eq(get_string(item_at(0), "reason_code"), "Limit");
+	ck_assert_ptr_nonnull(strstr(get_string(item_at(0), "remedy"), keeper));
+	ck_assert_pstr_eq(json_string_value(json_array_get(json_object_get(limit, "kept_for"), 0)), keeper);
+	ck_assert(get_bool(json_object_get(item_at(1), "reservation"), "keeps_places"));
+
+	publish_reservation(keeper, 61, false); /* like version 1.1 */
+	ck_assert_str_eq(problems("code"), "");
+	ck_assert_int_eq(invoke("task.explain", "{'ids':['%s']}", id), ZKQ_OK);
+	ck_assert_pstr_eq(get_string(item_at(0), "reason_code"), "Ready");
 }
 END_TEST
 
@@ -356,5 +388,5 @@ main(void)
 	    a_job_is_one_problem_even_if_its_members_failed_long_before_its_end, a_misfit_is_found_behind_many_tasks,
 	    a_service_is_crashing_until_it_has_run_for_a_minute, a_task_never_gets_its_files, full_queues,
 	    a_lost_worker, a_store_that_is_down_or_failing, worker_is_named_while_the_same_command_runs_elsewhere,
-	    a_task_never_fits_beside_the_services, a_reservation_keeps_slots_idle);
+	    a_task_never_fits_beside_the_services, a_reservation_keeps_slots_idle, a_reservation_keeps_a_place_idle);
 }

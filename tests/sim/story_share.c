@@ -158,12 +158,12 @@ END_TEST
 
 /* ---- services ---- */
 
-/* w1 has the most free slots, but the large task can start only on w2. */
+/* w1 has the most free slots, but the large task can start only on w2. Another queue floods w2, or its own. */
 START_TEST(reservation_avoids_a_worker_with_a_service)
 {
 	begin(2, 4);
 	add_service(1);
-	add((struct flood){ "second", 1, .run_ms = 3 * MINUTE_MS, .only_on = 2 });
+	add((struct flood){ _i ? "default" : "second", 1, .run_ms = 3 * MINUTE_MS, .only_on = 2 });
 	const uint64_t large = add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1 });
 	for (int i = 0; i < 20 && !starvation_has_started(floods, large); i++)
 		run_ms(5 * MINUTE_MS);
@@ -425,6 +425,10 @@ START_TEST(shares_are_reported)
 	expect_sharing(first, "8 slots");
 	const uint64_t second = add((struct flood){ "second", 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 1 });
 	expect_sharing(first, "8 slots, 75% of slots, due 25%, behind second");
+	/* The GPUs count only once both queues wait for them. */
+	add((struct flood){ "second", 1, 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 1 });
+	expect_sharing(second, "1 slots, 25% of slots, due 75%");
+	add((struct flood){ "default", 1, 1, .run_ms = MINUTE_MS, .count = 1, .only_on = 1 });
 	expect_sharing(second, "1 slots, 50% of gpu, due 75%");
 	end();
 }
@@ -499,6 +503,58 @@ START_TEST(reservations_are_reported)
 }
 END_TEST
 
+/* ---- places in limits ---- */
+
+static void
+expect_reason(uint64_t serial, enum reason reason)
+{
+	struct truth truth;
+	char name[24];
+
+	snprintf(name, sizeof name, "t%d", (int)serial);
+	ck_assert(truth_look(story_cluster(story), &truth));
+	const struct said *said = truth_of(story_cluster(story), &truth, name);
+
+	ck_assert_ptr_nonnull(said);
+	ck_assert_str_eq(reason_word(said->leader), reason_word(reason));
+	ck_assert_str_eq(reason_word(said->observer), reason_word(reason));
+	truth_free(&truth);
+}
+
+/* The large task waits for w1, and the small one could run on w2. They share a mutex, or a queue with a limit of 1. */
+START_TEST(mutex_is_kept_until_the_task_in_the_way_is_long)
+{
+	begin(2, 4);
+	if (!_i)
+		person_configure(story_cluster(story), "default", "{\"v\":1,\"limit\":1}");
+	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 1, .only_on = 1 });
+	add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1, .only_on = 1, .limited = _i });
+	run_ms(PAST_RESERVATION_MS);
+	const uint64_t small = add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .limited = _i });
+	const uint64_t urgent =
+	    add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .urgency = 1, .limited = _i });
+	ck_assert(starvation_has_started(floods, urgent));
+	run_ms(59 * MINUTE_MS - PAST_RESERVATION_MS);
+	expect_reason(small, REASON_LIMIT);
+	run_ms(MINUTE_MS);
+	ck_assert(starvation_has_started(floods, small));
+	end();
+}
+END_TEST
+
+START_TEST(mutex_starts_overdue_tasks_of_different_classes_in_order)
+{
+	begin(2, 4);
+	const uint64_t first =
+	    add((struct flood){ "default", 1, .run_ms = 4 * MINUTE_MS, .count = 5, .limited = true });
+	const uint64_t last = add((struct flood){ "default", 2, .run_ms = 4 * MINUTE_MS, .count = 1, .limited = true });
+	for (int i = 0; i < 25 && !starvation_has_started(floods, last); i++)
+		run_ms(MINUTE_MS);
+	ck_assert(starvation_has_started(floods, last) && starvation_has_started(floods, first + 4));
+	end();
+}
+END_TEST
+
 Suite *story_share(void);
 
 Suite *
@@ -512,7 +568,7 @@ story_share(void)
 	tcase_add_loop_test(tcase, prefetching_gives_long_tasks_no_more_than_their_share, 0, 2);
 	tcase_add_loop_test(tcase, queues_take_turns_under_a_rate_limit, 0, 2);
 	tcase_add_test(tcase, preemption_follows_the_shares);
-	tcase_add_test(tcase, reservation_avoids_a_worker_with_a_service);
+	tcase_add_loop_test(tcase, reservation_avoids_a_worker_with_a_service, 0, 2);
 	tcase_add_loop_test(tcase, no_room_is_kept_beside_a_service, 0, 2);
 	tcase_add_test(tcase, no_worker_with_a_service_is_emptied_for_a_suspect);
 	tcase_add_loop_test(tcase, room_is_freed_when_its_task_stops_waiting, 0, 4);
@@ -523,6 +579,8 @@ story_share(void)
 	tcase_add_test(tcase, shares_are_reported);
 	tcase_add_test(tcase, shares_are_published_only_when_they_change);
 	tcase_add_test(tcase, reservations_are_reported);
+	tcase_add_loop_test(tcase, mutex_is_kept_until_the_task_in_the_way_is_long, 0, 2);
+	tcase_add_test(tcase, mutex_starts_overdue_tasks_of_different_classes_in_order);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -142,7 +142,11 @@ print_limits(const json_t *limits)
 		const char *name = get_string(limit, "name");
 
 		print_labelled(limit_index ? "" : "Limits", "%s", name ? name : "its queue");
-		print_out("  %lld of %lld running\n", get_count(limit, "running"), get_count(limit, "max"));
+		print_out("  %lld of %lld running", get_count(limit, "running"), get_count(limit, "max"));
+		EACH_ITEM (keeper, json_object_get(limit, "kept_for"))
+			print_optional(keeper_index ? ", and one for " : "; a place is kept for ",
+			    json_string_value(keeper));
+		putchar('\n');
 		reached |= get_count(limit, "running") >= get_count(limit, "max");
 	}
 	return reached;
@@ -193,6 +197,8 @@ print_reservation(const json_t *reservation)
 	print_age(" since ", reservation, "since");
 	print_optional("; the oldest task in its way is ", get_string(reservation, "waits_for"));
 	putchar('\n');
+	if (get_bool(reservation, "keeps_places"))
+		print_labelled("", "a place in each of its limits is kept for it\n");
 }
 
 static void

@@ -155,7 +155,7 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 {
 	struct arena *arena = &d->plan->arena;
 	struct rec_leader_fact *list =
-	    arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
+	    arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + 2 * RESERVED_MAX) * sizeof *list);
 
 	assert(record->known_count == 0);
 	assert(d->tree->reserved_count <= RESERVED_MAX);
@@ -170,10 +170,13 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 	record->known_count += list_unreadable(d, list + record->known_count);
 	for (int i = 0; i < d->tree->reserved_count; i++) {
 		const struct reserved_worker *announced = &d->tree->reserved[i];
+		const char *worker = arena_string(arena, announced->worker);
+		const char *task = task_id_format(arena, &announced->task);
 
-		list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, announced->worker),
-			announced->preempting ? KNOWN_PREEMPTING : KNOWN_RESERVED,
-			task_id_format(arena, &announced->task), announced->since_ms };
+		list[record->known_count++] = (struct rec_leader_fact){ worker,
+			announced->preempting ? KNOWN_PREEMPTING : KNOWN_RESERVED, task, announced->since_ms };
+		if (announced->keeps_places)
+			list[record->known_count++] = (struct rec_leader_fact){ worker, KNOWN_KEEPING_PLACES, task, 0 };
 	}
 	record->known = list;
 }

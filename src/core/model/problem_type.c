@@ -45,7 +45,7 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "worker", "Tasks keep failing on worker ", "",
 	    SEEN_BY_ALL },
 	[PROBLEM_RESERVATION_STALLED] = { "ReservationStalled", "warning", "task", "Task ",
-	    " keeps a reserved worker idle", SEEN_BY_ALL },
+	    " keeps reserved capacity idle", SEEN_BY_ALL },
 	[PROBLEM_QUEUE_PAUSED] = { "QueuePaused", "warning", "queue", "Queue ", " is still paused", SEEN_BY_ALL },
 	[PROBLEM_SCHEDULE_PAUSED] = { "SchedulePaused", "warning", "schedule", "Schedule ", " is still paused",
 	    SEEN_BY_ALL },

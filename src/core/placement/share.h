@@ -10,6 +10,7 @@
  *     (dominant resource fairness; Ghodsi et al., 2011). The queue with the smallest share goes first.
  *   - Only contested workers count. A worker is contested if tasks of several queues wait for it. A queue thus loses
  *     nothing by having workers of its own.
+ *   - Likewise, a resource counts only if several queues wait for it. Otherwise it would stay idle for no benefit.
  *   - Services do not count, because they never give their slots back.
  *   - Queues with equal shares take turns by weight. So do all queues while the rate limit rather than the capacity
  *     keeps tasks waiting.
@@ -26,8 +27,8 @@
 
 /*
  * Lists the classes that compete for workers: they have waiting tasks, and neither the state of their queue nor a limit
- * holds these back. Sets round->contest.queues and the members "competes" and "next_competing". Call
- * round_count_limits() first.
+ * holds these back. Sets round_class.competes, contest.least_slots, and the lists of classes and queues.
+ * Call round_count_limits() first.
  */
 void share_find_competing(struct round *round);
 /*
@@ -36,11 +37,15 @@ void share_find_competing(struct round *round);
  */
 struct round_class *share_find_waiting(const struct round_queue *queue, const struct place_worker *worker, int priority,
     bool small);
+/* Returns the highest priority at which a competing class waits for the worker, or -1. It is cached for the round. */
+int share_find_top_priority(const struct round *round, struct place_worker *worker);
 /*
  * Returns whether competing classes of two queues match the worker, and if so, stores them in rivals. The worker is
  * then contested, if it is available.
  */
 bool share_find_rivals(const struct round *round, const struct place_worker *worker, struct round_class *rivals[2]);
+/* Returns those of the resources that competing classes of several queues need. */
+struct amounts share_select_contested(const struct round *round, const struct amounts *resources);
 
 /* Computes the shares. A round calls this before it reserves workers or assigns tasks. */
 void share_update(struct round *round);

@@ -63,6 +63,7 @@ const struct queue *sharing_find_rival(const struct tree *tree, const struct tas
 struct reservation_view {
 	const struct task *task; /* the waiting task for which the worker is reserved */
 	bool preempting;         /* tasks on the worker are being preempted for it */
+	bool keeps_places;       /* a place in each of its limits is kept for it too */
 	/*
 	 * Since when this worker is reserved for this task, in ms since 1970 on the servers' clock. A new leader begins
 	 * anew. 0 = unknown, because the leader has version 1.0.
@@ -77,6 +78,22 @@ struct reservation_view {
 bool sharing_find_reservation(const struct tree *tree, const struct worker *worker, struct reservation_view *view);
 /* Returns the worker that is reserved for the task, or NULL. */
 const struct worker *sharing_find_reserved_worker(const struct tree *tree, const struct task *task);
+/* Makes the round follow the published reservations. They depend on earlier rounds, so they cannot be recomputed. */
+void sharing_copy_reservations(const struct tree *tree, struct round *round);
+
+struct place_keepers {
+	const struct task *tasks[RESERVED_MAX];
+	int count;
+	bool have_last_place; /* the limit has free places, but all of them are kept */
+};
+
+/* Returns the tasks whose reservations keep a place from the task in one of its limits (see QUEUE_LIMIT). */
+struct place_keepers sharing_find_keepers(const struct tree *tree, const struct task *task, int limit);
+/*
+ * Returns a text in arena, such as "the limit db", if the worker's reservation keeps a place in that limit from a task
+ * that could otherwise start. Returns NULL if it does not. Call sharing_update() first.
+ */
+const char *sharing_describe_withheld_limit(struct arena *arena, const struct tree *tree, const struct worker *worker);
 
 /*
  * Returns a service in the way of a task that can never start beside the services, or NULL. That is a ready task which

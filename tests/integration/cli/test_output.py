@@ -1719,8 +1719,22 @@ def explaining():
         run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, more=other)),
         0,
         err="",
-        out_has="\nShares    7 of its priority wait in other queues; its own queue holds 50% of the contested gpu, and is"
-        " due 75%\n",
+        out_has="\nShares    7 of its priority wait in other queues; its own queue holds 25% of the contested slots, and"
+        " is due 75%\n",
+    )
+    other.update(
+        {
+            path.replace("/default", "/other"): record
+            for path, record in tree_znodes("\n".join(tasks.split("\n")[8:9]), needs=needs).items()
+            if path.startswith(QUEUE)
+        }
+    )
+    expect(
+        "explain: both queues wait for GPUs",
+        run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, more=other)),
+        0,
+        err="",
+        out_has="its own queue holds 50% of the contested gpu, and is due 75%\n",
     )
     expect(
         "explain: the first one",
