@@ -1,215 +1,505 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * preempt.c: preempts running tasks. If a task has waited for PREEMPT_AFTER_MS and fits on no worker, the leader looks
- * for a worker that runs preemptible tasks of lower priority. These are ordered to stop; they can save their work, and
- * are requeued without using up an attempt. The leader clears one worker at a time and stops as few tasks as possible,
- * beginning with the lowest priority and, within that, the most recently assigned. Among waiting tasks of the same
- * priority, the queue with the smallest share goes first.
- *
- * The rule keeps no state about a preemption. The orders are znodes, and no other worker is considered while one
- * exists.
+ * preempt.c: preempts running tasks. preempt.h describes the rules.
  */
-#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/leader.h"
-#include "core/placement/reservation.h"
+#include "core/placement/kept_place.h"
+#include "core/placement/preempting.h"
 #include "core/placement/share.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
-#include "core/tree/queue.h"
+#include "core/tree/match.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
 #define CHECK_INTERVAL_MS 5000 /* the interval between checks while preemptible tasks are running */
+/* Each order is a transaction, so a check ends after this many, and the next one follows after BURST_INTERVAL_MS. */
+#define ORDERS_MAX 200
+#define BURST_INTERVAL_MS 200
 
-static bool
-is_preemptible(const struct claim *claim)
+/* The overdue tasks of one line and priority. */
+struct demand {
+	struct round_line *line;
+	struct place_kind kind;
+	struct round_task first;
+	int count; /* those that have not been booked yet */
+};
+
+struct claims {
+	struct claim **list;
+	int count;
+};
+
+/* Whether a worker is to be reserved for the tasks that are booked on it. */
+enum hold {
+	HOLD_NONE,
+	HOLD_OPTIONAL, /* it keeps younger tasks of the same priority from taking the room */
+	HOLD_SHARED,   /* none, because several lines wait for victims there, and one would delay the others */
+	HOLD_REQUIRED,
+};
+
+struct future_worker {
+	struct worker *worker;
+	struct place_worker place; /* without the victims, and with the booked tasks */
+	struct claims victims;
+	struct claims preemptible; /* the claims that could become victims, least urgent first */
+	enum hold hold;
+	const struct demand *holder;
+};
+
+struct booking {
+	const struct demand *demand;
+	struct future_worker *future;
+};
+
+/* All memory is in the arena of the plan. */
+struct forecast {
+	struct dispatcher *d;
+	struct round *round;
+	struct arena *arena;
+	struct demand *demands;
+	int demand_count, demand_room;
+	struct future_worker *workers; /* in the order of round->workers */
+	struct booking *bookings;
+	int booking_count, booking_room;
+	int required_holds, orders;
+};
+
+/* ---- the overdue tasks and the workers ---- */
+
+static void
+add_demand(struct forecast *forecast, struct round_line *line, int priority)
 {
-	const struct class *class = claim->task->class;
+	const struct heap *heap = class_ready(line, priority);
+	struct demand demand = { .line = line, .kind = round_kind(line, priority) };
 
-	return claim->phase == CLAIM_HELD && class->round.known &&
-	    class_is_preemptible(&class->round.place.placing, class->mode);
-}
+	for (uint32_t i = 0; i < heap->count && i < PREEMPT_TASKS_MAX; i++) {
+		const struct task *task = heap->items[i];
 
-static bool
-any_preemptible(const struct dispatcher *d)
-{
-	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-		for (const struct class *class = queue->classes; class; class = class->hh.next)
-			if (class->round.claims && class->round.place.placing.preemptible)
-				return true;
-	return false;
-}
-
-/* Returns whether a preemptible task has been ordered to stop and is still running. */
-static bool
-is_in_progress(const struct dispatcher *d)
-{
-	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
-		for (const struct claim *claim = worker->live == LIVE_PRESENT ? worker->claims : NULL; claim;
-		     claim = claim->hh.next)
-			if (is_preemptible(claim) && claim->orders & 1 << VERB_REQUEUE)
-				return true;
-	return false;
-}
-
-static bool
-fits(const struct place_kind *kind, const struct place_worker *worker)
-{
-	return place_refusal(kind, worker, true, NULL) == REFUSAL_NONE;
-}
-
-/*
- * Stores in claims the worker's claims that must be preempted for a task of this kind to fit. Returns their number, or
- * 0 if preemption would not help. claims must have room for all of the worker's claims.
- */
-static int
-choose_victims(const struct worker *worker, const struct place_kind *kind, struct claim **claims)
-{
-	struct place_worker simulated = worker->place;
-	int count = 0, chosen = 0, left = 0;
-
-	simulated.closed = simulated.reserved = false;
-	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		if (is_preemptible(claim) && claim->task->priority < kind->priority &&
-		    !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
-			claims[count++] = claim;
-	if (!count)
-		return 0;
-	assert(count <= (int)worker->unresolved);
-	qsort(claims, (size_t)count, sizeof *claims, claim_compare_urgency);
-	while (chosen < count && !fits(kind, &simulated)) {
-		place_release(&simulated, &claims[chosen]->task->class->round.place, claims[chosen]->task->priority);
-		chosen++;
+		demand.count += forecast->d->now_ms - task->seen_ms >= PREEMPT_AFTER_MS;
 	}
-	if (!fits(kind, &simulated))
-		return 0;
-	/* Remove from the selection the tasks that need not be stopped after all, beginning with the most urgent. */
-	for (int i = chosen; i-- > 0;) {
-		const struct place_class *place = &claims[i]->task->class->round.place;
-
-		place_take(&simulated, place, claims[i]->task->priority);
-		if (fits(kind, &simulated)) {
-			claims[i] = NULL;
-			continue;
-		}
-		place_release(&simulated, place, claims[i]->task->priority);
-	}
-	for (int i = 0; i < chosen; i++)
-		if (claims[i])
-			claims[left++] = claims[i];
-	return left;
+	if (!demand.count || line->suspect)
+		return;
+	demand.first = task_for_round(heap_first(heap));
+	forecast->demands = arena_reserve(forecast->arena, forecast->demands, forecast->demand_count,
+	    &forecast->demand_room, sizeof *forecast->demands);
+	forecast->demands[forecast->demand_count++] = demand;
 }
 
 static void
-make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, struct round_line *line,
-    int priority)
+find_demands(struct forecast *forecast, int priority)
 {
-	assert(count > 0);
-	assert(worker->live == LIVE_PRESENT);
-	assert(is_preemptible(claims[0]) && claims[0]->task->priority < priority);
-	plan_note(d->plan, NOTICE, "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s",
-	    worker->name, count, priority, line->class->queue->name);
-	for (int i = 0; i < count; i++)
-		order_claim(d, claims[i], VERB_REQUEUE, "preempted by a task of higher priority");
-	reservation_for_preemption(&d->tree->round, line, priority, &worker->place);
+	for (const struct round_queue *queue = forecast->round->queues; queue; queue = queue->next)
+		for (struct round_class *class = queue->classes; class; class = class->next)
+			for (struct round_line *line = class->lines; line && class->competes; line = line->next)
+				add_demand(forecast, line, priority);
 }
 
-/*
- * Preempts tasks on the worker that would lose the fewest. Returns false if no worker qualifies, or if the task already
- * fits somewhere.
- */
-static bool
-find_room(struct dispatcher *d, struct round_line *line, int priority)
+static void
+release_claim(struct place_worker *place, const struct claim *claim)
 {
-	const struct round_class *class = line->class;
-	const struct place_kind kind = round_kind(line, priority);
-	struct worker *best = NULL;
-	struct claim **claims = NULL;
-	int count = 0;
+	place_release(place, &claim->task->class->round.place, claim->task->priority);
+}
 
-	assert(class->known && class->waiting[priority] > 0);
-	round_count_spread(&d->tree->round, class);
-	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		struct claim **victims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *victims);
+static void
+add_victim(struct future_worker *future, struct claim *claim)
+{
+	future->victims.list[future->victims.count++] = claim;
+	release_claim(&future->place, claim);
+}
 
-		if (fits(&kind, &worker->place))
-			return false;
-		int needed =
-		    worker->live == LIVE_PRESENT && !worker->unsettled ? choose_victims(worker, &kind, victims) : 0;
-		if (needed && (!best || needed < count)) {
-			best = worker;
-			claims = victims;
-			count = needed;
-		}
+static struct claims
+allocate_claims(struct arena *arena, const struct worker *worker)
+{
+	return (struct claims){ .list = arena_alloc(arena, (worker->unresolved + 1) * sizeof(struct claim *)) };
+}
+
+static void
+foresee_worker(const struct forecast *forecast, struct worker *worker, struct future_worker *future)
+{
+	const bool takes_orders = worker->live == LIVE_PRESENT && !worker->unsettled;
+	const struct round_preempting *previous = preempting_find(forecast->round, &worker->place);
+
+	future->worker = worker;
+	future->place = worker->place;
+	/* A transaction in flight closes a worker only for a moment. The room of one that refuses tasks does not count. */
+	future->place.closed = worker->gone || !worker->reported || worker->not_before_ms > forecast->d->now_ms;
+	future->victims = allocate_claims(forecast->arena, worker);
+	future->preemptible = allocate_claims(forecast->arena, worker);
+	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next) {
+		if (!claim_is_preemptible(claim))
+			continue;
+		if (claim->orders & 1 << VERB_REQUEUE)
+			add_victim(future, claim);
+		else if (takes_orders && !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
+			future->preemptible.list[future->preemptible.count++] = claim;
 	}
-	if (best)
-		make_room(d, best, claims, count, line, priority);
-	return best != NULL;
+	qsort(future->preemptible.list, (size_t)future->preemptible.count, sizeof(struct claim *),
+	    claim_compare_urgency);
+	/* A pinned task gets its room first, unless its queue limits priorities. */
+	for (const struct round_bound *bound = worker->place.booked; bound; bound = bound->next_booked)
+		if (bound->limited)
+			place_release(&future->place, &bound->class->place, bound->priority);
+	/* This check decides anew about the reservations of the previous one. */
+	if (previous && worker->place.reserved_priority <= previous->priority)
+		future->place.reserved = false;
 }
 
-/*
- * Returns whether the first task of the line at this priority has waited for PREEMPT_AFTER_MS, and is blocked only by
- * a lack of capacity.
- */
-static bool
-is_starving(struct dispatcher *d, const struct round_line *line, int priority)
-{
-	const struct round_class *class = line->class;
-	struct round_task first;
+/* ---- room ---- */
 
-	return class->known && round_class_open(class) && !line->suspect &&
-	    round_within_limits(&d->tree->round, class) && d->tree->round.first(d->tree, line, priority, &first) &&
-	    d->now_ms - first.since_ms >= PREEMPT_AFTER_MS;
+static bool
+fits(const struct demand *demand, const struct place_worker *place)
+{
+	return place_fits(demand->kind.class, place) && place_refusal(&demand->kind, place, true, NULL) == REFUSAL_NONE;
 }
 
-/* Returns whether tasks were preempted for a task of the queue at this priority. */
-static bool
-preempt_for_queue(struct dispatcher *d, const struct round_queue *queue, int priority)
+/* Returns the worker without a reservation that would give way if tasks were preempted there for the demand. */
+static struct place_worker
+override_reservation(const struct demand *demand, struct place_worker place)
 {
-	for (struct round_class *class = queue->classes; class; class = class->next)
-		for (struct round_line *line = class->lines; line; line = line->next)
-			if (is_starving(d, line, priority) && find_room(d, line, priority))
-				return true;
+	place.reserved &= place.reserved_priority > demand->kind.priority;
+	return place;
+}
+
+static bool
+has_room(const struct demand *demand, const struct future_worker *future)
+{
+	if (!future->victims.count || !future->place.reserved)
+		return fits(demand, &future->place);
+	const struct place_worker place = override_reservation(demand, future->place);
+
+	return fits(demand, &place);
+}
+
+/* Returns whether the task is narrow, and can start as soon as a single one of the victims has ended. */
+static bool
+needs_no_reservation(const struct demand *demand, const struct future_worker *future, struct claims victims)
+{
+	for (int i = 0; i < victims.count && demand->kind.class->placing.need.slots <= UNIT; i++) {
+		struct place_worker place = future->worker->place;
+
+		place.closed = false;
+		place.reserved = future->place.reserved;
+		place.spread_count = future->place.spread_count;
+		release_claim(&place, victims.list[i]);
+		if (fits(demand, &place))
+			return true;
+	}
 	return false;
 }
 
-/* Returns the queues that compete for workers, in the order of their shares. The array ends with NULL. */
-static const struct round_queue **
-sort_queues(struct dispatcher *d)
+static bool
+can_require_hold(const struct forecast *forecast, const struct future_worker *future)
 {
-	const struct round *round = &d->tree->round;
-	const struct round_queue **queues =
-	    arena_alloc(&d->plan->arena, (HASH_COUNT(d->tree->queues) + 1) * sizeof *queues);
+	return future->hold == HOLD_REQUIRED || forecast->required_holds < RESERVED_MAX;
+}
+
+/* Like round_count_spread(), including the booked tasks. */
+static void
+count_spread(const struct forecast *forecast, const struct round_class *class)
+{
+	const struct arena_mark mark = arena_mark(forecast->arena);
+	const int count = forecast->round->worker_count;
+	struct place_worker **places = arena_alloc(forecast->arena, (size_t)count * sizeof *places);
+
+	for (int i = 0; i < count; i++) {
+		places[i] = &forecast->workers[i].place;
+		places[i]->of_class = match_count(NULL, class, 0, &forecast->workers[i].worker->place);
+	}
+	for (int i = 0; i < forecast->booking_count; i++)
+		forecast->bookings[i].future->place.of_class += forecast->bookings[i].demand->line->class == class;
+	place_spread(&class->place, places, count);
+	arena_release(forecast->arena, mark);
+}
+
+/* ---- victims ---- */
+
+/*
+ * Returns the claims that must be preempted on the worker for one task, or none if that would not help. It takes the
+ * lowest priority first and, within that, the most recently assigned.
+ */
+static struct claims
+choose_victims(struct arena *arena, const struct demand *demand, const struct future_worker *future)
+{
+	struct place_worker place = override_reservation(demand, future->place);
+	struct claims victims = allocate_claims(arena, future->worker);
+	struct claim **candidates = future->preemptible.list;
 	int count = 0;
 
-	for (const struct round_queue *queue = round->queues; queue; queue = queue->next) {
-		int at = count;
-
-		if (!queue->share.competing)
-			continue;
-		for (; at > 0 && share_precedes(round, queue, queues[at - 1]); at--)
-			queues[at] = queues[at - 1];
-		queues[at] = queue;
-		count++;
+	while (!fits(demand, &place)) {
+		if (count == future->preemptible.count || candidates[count]->task->priority >= demand->kind.priority)
+			return victims;
+		release_claim(&place, candidates[count++]);
 	}
-	return queues;
+	/* Spare the tasks that need not be stopped after all, beginning with the most urgent. */
+	while (count-- > 0) {
+		place_take(&place, &candidates[count]->task->class->round.place, candidates[count]->task->priority);
+		if (fits(demand, &place))
+			continue;
+		release_claim(&place, candidates[count]);
+		victims.list[victims.count++] = candidates[count];
+	}
+	return victims;
+}
+
+/* Returns how many victims a task needs on the worker, or 0 if it cannot get room there. */
+static int
+count_victims(const struct forecast *forecast, const struct demand *demand, const struct future_worker *future)
+{
+	if (!future->preemptible.count || future->preemptible.list[0]->task->priority >= demand->kind.priority ||
+	    place_match(demand->kind.class, &future->place, NULL) != REFUSAL_NONE)
+		return 0;
+	const struct arena_mark mark = arena_mark(forecast->arena);
+	const struct claims victims = choose_victims(forecast->arena, demand, future);
+	const bool keeps_room = can_require_hold(forecast, future) || needs_no_reservation(demand, future, victims);
+
+	arena_release(forecast->arena, mark);
+	return keeps_room ? victims.count : 0;
+}
+
+/* Returns the worker that would lose the fewest tasks, among those that are held for another line or are not. */
+static struct future_worker *
+find_cheapest_worker(const struct forecast *forecast, const struct demand *demand, bool held_for_other)
+{
+	struct future_worker *best = NULL;
+	int fewest = 0;
+
+	for (int i = 0; i < forecast->round->worker_count && fewest != 1; i++) {
+		struct future_worker *future = &forecast->workers[i];
+
+		if (held_for_other != (future->hold == HOLD_REQUIRED && future->holder != demand))
+			continue;
+		const int count = count_victims(forecast, demand, future);
+
+		if (count && (!best || count < fewest)) {
+			best = future;
+			fewest = count;
+		}
+	}
+	return best;
+}
+
+static void
+stop_victims(struct forecast *forecast, const struct demand *demand, struct future_worker *future)
+{
+	const struct claims victims = choose_victims(forecast->arena, demand, future);
+	struct claims *preemptible = &future->preemptible;
+	int remaining = 0;
+
+	plan_note(forecast->d->plan, NOTICE,
+	    "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s", future->worker->name,
+	    victims.count, demand->kind.priority, demand->kind.class->queue);
+	for (int i = 0; i < victims.count; i++) {
+		order_claim(forecast->d, victims.list[i], VERB_REQUEUE, "preempted by a task of higher priority");
+		add_victim(future, victims.list[i]);
+	}
+	forecast->orders += victims.count;
+	for (int i = 0; i < preemptible->count; i++)
+		if (!(preemptible->list[i]->orders & 1 << VERB_REQUEUE))
+			preemptible->list[remaining++] = preemptible->list[i];
+	preemptible->count = remaining;
+}
+
+/* Returns a worker that will have room for one task, if necessary by stopping further victims, or NULL. */
+static struct future_worker *
+make_room(struct forecast *forecast, const struct demand *demand)
+{
+	for (int i = 0; i < forecast->round->worker_count; i++)
+		if (has_room(demand, &forecast->workers[i]))
+			return &forecast->workers[i];
+	/* Behind the reservation of another line, the task would also wait for the victims of that line. */
+	struct future_worker *future = find_cheapest_worker(forecast, demand, false);
+
+	if (!future)
+		future = find_cheapest_worker(forecast, demand, true);
+	if (future)
+		stop_victims(forecast, demand, future);
+	return future;
+}
+
+/* ---- booking ---- */
+
+/* One reservation serves all tasks on a worker: when its task has started, the next check passes it on. */
+static void
+hold_worker(struct forecast *forecast, const struct demand *demand, struct future_worker *future, bool required)
+{
+	if (future->hold == HOLD_REQUIRED) {
+		if (required && demand->kind.priority > future->holder->kind.priority)
+			future->holder = demand;
+	} else if (required && can_require_hold(forecast, future)) {
+		forecast->required_holds++;
+		future->hold = HOLD_REQUIRED;
+		future->holder = demand;
+	} else if (future->hold == HOLD_NONE) {
+		future->hold = HOLD_OPTIONAL;
+		future->holder = demand;
+	} else if (future->holder != demand) {
+		future->hold = HOLD_SHARED;
+	}
+}
+
+/* Counts one task as running on the worker. The next round recomputes the named limits and the shares. */
+static void
+book_task(struct forecast *forecast, struct demand *demand, struct future_worker *future)
+{
+	struct round_class *class = demand->line->class;
+
+	round_add_claim(class, demand->kind.priority, &future->place);
+	round_use_limits(forecast->round, class, 1);
+	share_add_task(forecast->round, class, &future->place);
+	if (future->place.reserved_for == demand->kind.class)
+		future->place.reserved = false;
+	forecast->bookings = arena_reserve(forecast->arena, forecast->bookings, forecast->booking_count,
+	    &forecast->booking_room, sizeof *forecast->bookings);
+	forecast->bookings[forecast->booking_count++] = (struct booking){ demand, future };
+	demand->count--;
+}
+
+/* Returns whether the demand has another task that its limits would let start. If so, its spread has been counted. */
+static bool
+prepare_next_task(const struct forecast *forecast, const struct demand *demand)
+{
+	const struct applicant applicant = { demand->line->class, demand->kind.priority, &demand->first };
+
+	if (!demand->count || !kept_place_admits(forecast->round, applicant))
+		return false;
+	if (demand->kind.class->placing.spread_max)
+		count_spread(forecast, applicant.class);
+	return true;
+}
+
+/* Returns whether a queue with a smaller share has an overdue task that can get room only from these victims. */
+static bool
+is_owed_to_other(const struct forecast *forecast, const struct demand *demand, const struct future_worker *future)
+{
+	const double share = share_of(forecast->round, demand->line->class->queue);
+
+	for (int i = 0; i < forecast->demand_count; i++) {
+		const struct demand *other = &forecast->demands[i];
+
+		if (other->count && other->kind.priority == demand->kind.priority &&
+		    share_of(forecast->round, other->line->class->queue) < share && has_room(other, future) &&
+		    !find_cheapest_worker(forecast, other, false))
+			return true;
+	}
+	return false;
+}
+
+/* Books tasks on the worker that was reserved for their line, before another line counts on its room. */
+static void
+renew_hold(struct forecast *forecast, struct future_worker *future)
+{
+	const struct round_preempting *previous = preempting_find(forecast->round, &future->worker->place);
+
+	for (int i = 0; previous && i < forecast->demand_count; i++) {
+		struct demand *demand = &forecast->demands[i];
+
+		if (demand->line != previous->line || demand->kind.priority != previous->priority)
+			continue;
+		for (int n = 0; n < previous->tasks && prepare_next_task(forecast, demand); n++) {
+			if (!has_room(demand, future) || is_owed_to_other(forecast, demand, future))
+				return;
+			hold_worker(forecast, demand, future, previous->required);
+			book_task(forecast, demand, future);
+		}
+	}
+}
+
+static bool
+precedes(const struct round *round, const struct demand *one, const struct demand *other)
+{
+	const struct round_queue *queue = one->line->class->queue, *other_queue = other->line->class->queue;
+
+	if (one->kind.priority != other->kind.priority)
+		return one->kind.priority > other->kind.priority;
+	if (queue != other_queue)
+		return share_precedes(round, queue, other_queue);
+	return round_task_precedes(&one->first, &other->first);
+}
+
+static struct demand *
+find_next_demand(const struct forecast *forecast)
+{
+	struct demand *next = NULL;
+
+	for (int i = 0; i < forecast->demand_count; i++)
+		if (forecast->demands[i].count && (!next || precedes(forecast->round, &forecast->demands[i], next)))
+			next = &forecast->demands[i];
+	return next;
+}
+
+static void
+book_demands(struct forecast *forecast)
+{
+	const struct round *round = forecast->round;
+	struct demand *demand;
+
+	forecast->workers = arena_alloc(forecast->arena, (size_t)round->worker_count * sizeof *forecast->workers);
+	for (int i = 0; i < round->worker_count; i++)
+		foresee_worker(forecast, (struct worker *)round->workers[i], &forecast->workers[i]);
+	for (int i = 0; i < round->worker_count; i++)
+		renew_hold(forecast, &forecast->workers[i]);
+	while (forecast->orders < ORDERS_MAX && (demand = find_next_demand(forecast))) {
+		struct future_worker *future = prepare_next_task(forecast, demand) ? make_room(forecast, demand) : NULL;
+
+		if (!future) {
+			demand->count = 0;
+			continue;
+		}
+		if (future->victims.count)
+			hold_worker(forecast, demand, future, !needs_no_reservation(demand, future, future->victims));
+		book_task(forecast, demand, future);
+	}
+	for (int i = 0; i < forecast->booking_count; i++) {
+		const struct booking *booking = &forecast->bookings[i];
+
+		round_remove_claim(booking->demand->line->class, booking->demand->kind.priority,
+		    &booking->future->place);
+	}
+}
+
+/* ---- the check ---- */
+
+static void
+request_reservations(const struct forecast *forecast, enum hold hold)
+{
+	for (int i = 0; i < forecast->booking_count; i++) {
+		const struct booking *booking = &forecast->bookings[i];
+
+		if (booking->future->hold == hold && booking->future->holder == booking->demand)
+			preempting_add(forecast->round, booking->demand->line, booking->demand->kind.priority,
+			    &booking->future->worker->place, hold == HOLD_REQUIRED);
+	}
 }
 
 void
 preempt_run(struct dispatcher *d)
 {
-	if (d->now_ms < d->rules.preempt.check_ms && !d->tree->aged)
-		return;
-	d->tree->aged = false;
-	d->rules.preempt.check_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + CHECK_INTERVAL_MS : 0;
-	if (!d->rules.preempt.check_ms || is_in_progress(d))
-		return;
-	const struct round_queue **queues = sort_queues(d);
+	struct tree *tree = d->tree;
+	struct forecast forecast = { .d = d, .round = &tree->round, .arena = &d->plan->arena };
+	const bool had_reservations = tree->round.preempting_count > 0;
 
-	for (int priority = PRIORITY_MAX; priority > PRIORITY_MIN; priority--)
-		for (int i = 0; queues[i]; i++)
-			if (queues[i]->waiting[priority] && preempt_for_queue(d, queues[i], priority))
-				return;
+	if (d->now_ms < d->rules.preempt.check_ms && !tree->aged && !tree->round.preempting_outdated)
+		return;
+	tree->aged = false;
+	const int lowest = tree->waiting ? claim_find_lowest_preemptible(tree) : NO_PREEMPTIBLE;
+
+	for (int priority = PRIORITY_MAX; priority > lowest; priority--)
+		find_demands(&forecast, priority);
+	if (forecast.demand_count)
+		book_demands(&forecast);
+	preempting_clear(forecast.round);
+	request_reservations(&forecast, HOLD_REQUIRED);
+	request_reservations(&forecast, HOLD_OPTIONAL);
+	if (had_reservations || tree->round.preempting_count) {
+		tree->place_due = true; /* the next round applies the reservations */
+		plan_wake(d->plan, d->now_ms + 1);
+	}
+	d->rules.preempt.check_ms = 0;
+	if (lowest == NO_PREEMPTIBLE)
+		return;
+	d->rules.preempt.check_ms = d->now_ms + (forecast.orders < ORDERS_MAX ? CHECK_INTERVAL_MS : BURST_INTERVAL_MS);
+	plan_wake(d->plan, d->rules.preempt.check_ms);
 }

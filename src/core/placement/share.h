@@ -55,6 +55,8 @@ double share_of(const struct round *round, const struct round_queue *queue);
 double share_with_task(const struct round *round, const struct round_class *class);
 /* Returns whether queue "one" gets a task before queue "other". Neither does if they are equal in every respect. */
 bool share_precedes(const struct round *round, const struct round_queue *one, const struct round_queue *other);
+/* Counts a task of the class on the worker until the next share_update(), without using up a turn. */
+void share_add_task(struct round *round, const struct round_class *class, const struct place_worker *worker);
 /* Adds a task of the class to the share of its queue. Call it just before the task is assigned to the worker. */
 void share_charge(struct round *round, const struct round_class *class, const struct place_worker *worker);
 /* Ends a round. cut_short means that the round has assigned as many tasks as the rate limit allows. */

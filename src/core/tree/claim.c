@@ -214,3 +214,36 @@ claim_read_retry(struct tree *tree, struct claim *claim)
 		return;
 	claim->fetch = read_start(tree, REQ_GET, task_retry_node(claim->task), REC_RETRY, false, on_retry_read, claim);
 }
+
+bool
+claim_is_preemptible(const struct claim *claim)
+{
+	const struct class *class = claim->task->class;
+
+	return claim->phase == CLAIM_HELD && class->round.known &&
+	    class_is_preemptible(&class->round.place.placing, class->mode);
+}
+
+static bool
+any_preemptible(const struct tree *tree)
+{
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+		for (const struct class *class = queue->classes; class; class = class->hh.next)
+			if (class->round.claims && class->round.place.placing.preemptible)
+				return true;
+	return false;
+}
+
+int
+claim_find_lowest_preemptible(const struct tree *tree)
+{
+	int lowest = NO_PREEMPTIBLE;
+
+	if (!any_preemptible(tree))
+		return lowest;
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next)
+			if (claim->task->class->round.place.placing.preemptible && claim->task->priority < lowest)
+				lowest = claim->task->priority;
+	return lowest;
+}

@@ -74,6 +74,11 @@ struct node claim_node(const struct claim *claim);
 struct node claim_order_node(const struct claim *claim, enum verb verb);
 /* For qsort() of pointers to claims: the lowest priority first, and within a priority the latest claim. */
 int claim_compare_urgency(const void *a, const void *b);
+/* Returns whether the claim exists in ZooKeeper, and its task may be preempted. */
+bool claim_is_preemptible(const struct claim *claim);
+#define NO_PREEMPTIBLE (PRIORITY_MAX + 1)
+/* Returns the lowest priority of an assigned preemptible task, or NO_PREEMPTIBLE. Only the latter result is fast. */
+int claim_find_lowest_preemptible(const struct tree *tree);
 /* Changes the phase of a claim and updates tree.frozen. */
 void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
 /* Records whether the znode of an order with this verb, such as kill, exists for the claim. */
