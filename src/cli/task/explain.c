@@ -212,8 +212,7 @@ print_room(const json_t *task)
 	else if (time_until(task, "reserve_at", left))
 		print_out("Reserve   in %s, a worker may reserve capacity for it\n", left);
 	else if (get_time(task, "reserve_at"))
-		print_out(
-		    "Reserve   it has waited long enough, and gets a reservation in its turn; see zkq-sharing(7)\n");
+		print_out("Reserve   in its turn, once it has been ready to start for 5m; see zkq-sharing(7)\n");
 	if (preemptible == 0)
 		return;
 	print_out("Preempt   %lld running task%s of lower priority can be preempted for it", preemptible,
