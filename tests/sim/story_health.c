@@ -289,6 +289,33 @@ START_TEST(prefetched_task_elsewhere_does_not_delay_failing_work)
 }
 END_TEST
 
+/*
+ * The first job fills w2, and is barred from w1. The second goes first, so the trials of the first must not let it back
+ * onto w1. It fails either only there, or everywhere.
+ */
+START_TEST(barred_worker_fails_few_members_of_another_job)
+{
+	char job[100];
+
+	begin();
+	conf->broken = "w1";
+	conf->broken_exit = 1;
+	set_run_time(6 * MINUTE_US);
+	submit(JOB, 20, "0");
+	story_run_ms(story, 5000);
+	set_run_time(10000);
+	story_forget(story);
+	snprintf(job, sizeof job, "{'stages':[{'numbers':'1-60','task':{'priority':6,'env':{'ends':'%d'}}}]}", _i);
+	const uint64_t last = user_submit_job(user, job) + 60;
+	story_run_ms(story, 5 * 60000);
+	ck_assert_int_le(count_starts("w1"), STREAK_MIN + 2 * 3); /* each job has had three trials */
+	expect_reason(last, REASON_FAILING);
+	story_run_ms(story, 70000);
+	ck_assert_int_eq(count_starts("w1") + count_starts("w2"), 60 + 20 - STREAK_MIN - 1);
+	story_end(story);
+}
+END_TEST
+
 Suite *story_health(void);
 
 Suite *
@@ -309,6 +336,7 @@ story_health(void)
 	tcase_add_loop_test(tcase, long_task_elsewhere_prevents_trials, 0, 2 * WAYS);
 	tcase_add_loop_test(tcase, work_that_fails_everywhere_ends_promptly, 0, 2 * WAYS);
 	tcase_add_loop_test(tcase, prefetched_task_elsewhere_does_not_delay_failing_work, 0, WAYS);
+	tcase_add_loop_test(tcase, barred_worker_fails_few_members_of_another_job, 0, 2);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }
