@@ -194,6 +194,32 @@ START_TEST(limited_job_keeps_only_its_own_slots)
 }
 END_TEST
 
+/* The rival holds the rest of the worker. With two slots for each task, its backlog also has a reservation. */
+START_TEST(pipeline_below_its_share_keeps_its_slot)
+{
+	const int cpus = 1 + _i % 2;
+	const bool is_ahead = _i / 2;
+	char fields[32], job[100];
+
+	begin(3 * cpus);
+	if (is_ahead)
+		person_configure(cluster, "second", "{\"v\":1,\"weight\":10}");
+	snprintf(fields, sizeof fields, ",\"cpus\":%d", cpus);
+	snprintf(job, sizeof job, "{'max_running':1,'stages':[{'numbers':'1-3','task':{'cpus':%d}}]}", cpus);
+	set_run_time(10 * RESERVE_AFTER_MS);
+	submit(0, is_ahead ? "default" : "second", PRIORITY_DEFAULT, 1, fields);
+	submit(0, "second", PRIORITY_DEFAULT, 1, fields);
+	set_run_time(RESERVE_AFTER_MS + TASK_MS);
+	submit_job('P', job);
+	story_run_ms(story, 1000);
+	set_run_time(TASK_MS);
+	submit('r', "second", PRIORITY_DEFAULT, 2, fields);
+	story_run_ms(story, RESERVE_AFTER_MS + 6 * TASK_MS);
+	ck_assert_str_eq(start_order(), is_ahead ? "PrrPP" : "PPPrr");
+	story_leave(story);
+}
+END_TEST
+
 START_TEST(successor_keeps_resources)
 {
 	begin(2);
@@ -444,6 +470,7 @@ story_priority(void)
 	tcase_add_loop_test(tcase, limit_decides_preemption, 0, 2);
 	tcase_add_loop_test(tcase, prefetched_tasks_obey_the_limit, 0, 2);
 	tcase_add_loop_test(tcase, limited_pinned_task_and_reservation_both_start, 0, 2);
+	tcase_add_loop_test(tcase, pipeline_below_its_share_keeps_its_slot, 0, 4);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }
