@@ -694,6 +694,24 @@ START_TEST(explains_preemption)
 }
 END_TEST
 
+START_TEST(names_the_pinned_task_that_room_is_set_aside_for)
+{
+	char pinned[ZKQ_ID_SIZE];
+
+	start_cluster();
+	submit_one();
+	claim(1);
+	submit_json("'cpus':4,'priority':0,'on':'w1'");
+	strcpy(pinned, id);
+	submit_json("'priority':9");
+	ck_assert_str_eq(explain(id, "reason"), "Reserved");
+	ck_assert_str_eq(explained("workers", "reason next"), "Reserved:false");
+	check_contains(explained("workers", "detail"), pinned);
+	ck_assert_str_eq(explain(pinned, "reason"), "NoSlot");
+	ck_assert_str_eq(explained("workers", "reason reserved_for"), "NoSlot:-");
+}
+END_TEST
+
 START_TEST(limits_and_spread)
 {
 	worker_has.labels = (struct labels){ .count = 1, .list = { { "zone", "us" } } };
@@ -741,6 +759,6 @@ main(void)
 	    explains_outcome_of_worker_loss, position_and_workers, explains_why_a_worker_does_not_match,
 	    competing_tasks, order_in_a_queue, shares_of_queues, explains_the_share_that_a_task_waits_for,
 	    explains_a_limited_priority, explains_a_reservation, explains_that_services_leave_no_room, free_mutex,
-	    conditions_and_requests, invalid_holds, move_of_a_running_task, explains_preemption, limits_and_spread,
-	    draining_worker);
+	    conditions_and_requests, invalid_holds, move_of_a_running_task, explains_preemption,
+	    names_the_pinned_task_that_room_is_set_aside_for, limits_and_spread, draining_worker);
 }

@@ -791,7 +791,7 @@ static const struct situation {
 	{ "for a worker that lacks a slot only", bound_with_things, "t3", REASON_NO_SLOT, 2, 1, 0 },
 	{ "for a worker that drains", bound_to_draining, "t3", REASON_DRAINING, 2, 1, 0 },
 	{ "for a worker that is not there", bound_to_nobody, "t1", REASON_NO_WORKER, 1, 1, 0 },
-	{ "slot that is kept for another", kept_for_another, "t2", REASON_NO_SLOT, 2, 1, 0 },
+	{ "slot that is kept for another", kept_for_another, "t2", REASON_RESERVED, 2, 1, 0 },
 	{ "behind one that will start", about_to_start, "t1", REASON_NO_SLOT, 1, 1, 0 },
 	{ "about to start", about_to_start, "t4", REASON_READY, 1, 1, 0 },
 	{ "no leader", no_leader, "t2", REASON_NO_LEADER, 1, 1, 0 },
