@@ -259,6 +259,11 @@ START_TEST(range_claim)
 	ck_assert_str_eq(get(ids[2], "state worker reason fence"),
 	    "running:w1:NotStarted:00000000000000070000000000000003");
 	ck_assert_str_eq(get(ids[3], "state"), "waiting");
+	ck_assert_int_eq(invoke("queue.list", "{'queue':'default'}"), ZKQ_OK);
+	ck_assert_int_eq(get_count(item_at(0), "running"), 2);
+	ck_assert_int_eq(get_count(item_at(0), "unstarted"), 1);
+	ck_assert_int_eq(invoke("worker.list", "{}"), ZKQ_OK);
+	ck_assert_int_eq(get_count(item_at(0), "unstarted"), 1);
 }
 END_TEST
 

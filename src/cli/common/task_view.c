@@ -204,7 +204,8 @@ task_must_explain(const json_t *task)
 const char *
 task_state_title(const json_t *task, char buffer[32])
 {
-	const char *state = get_string_or(task, "state", "");
+	const bool is_prefetched = has_string(task, "state", "running") && has_string(task, "reason", "NotStarted");
+	const char *state = is_prefetched ? "assigned" : get_string_or(task, "state", "");
 	size_t i = 0;
 
 	for (; state[i] && i < 31; i++)

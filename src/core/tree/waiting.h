@@ -25,3 +25,5 @@ enum reason waiting_reason(struct tree *tree, const struct task *task);
 enum reason waiting_in_inbox(const struct tree *tree);
 /* Returns whether the round has picked the task, so that it would start next if the leader assigned it now. */
 bool waiting_is_next(const struct task *task);
+/* Returns whether the task is in STATE_RUNNING, but its worker reports that it still waits for a slot. */
+bool waiting_is_prefetched(const struct task *task);

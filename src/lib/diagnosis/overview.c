@@ -92,7 +92,8 @@ static void
 add_waiting(struct overview *overview, const struct task *task)
 {
 	const struct tree_snapshot *snapshot = &overview->facts.list.snapshot;
-	const enum reason reason = observer_reason(snapshot->observer, task);
+	const enum reason reason =
+	    waiting_is_prefetched(task) ? REASON_NOT_STARTED : observer_reason(snapshot->observer, task);
 	const int64_t until_ms = reason == REASON_DELAYED ? tree_snapshot_delayed_until(snapshot, task) : 0;
 	struct waiting *waiting = &overview->waiting[reason];
 
@@ -157,7 +158,8 @@ examine_queue(struct overview *overview, const struct queue *queue)
 			const struct task *task = segment->tasks[i];
 			const enum task_state state = waiting_state(task);
 			const bool is_member = task->job && !task->is_job;
-			const bool runs = state == STATE_RUNNING || state == STATE_STOPPING;
+			const bool runs =
+			    (state == STATE_RUNNING && !waiting_is_prefetched(task)) || state == STATE_STOPPING;
 
 			/* Waiting members count one by one, but running ones appear only as their job. */
 			if (!task->is_job && !runs)
@@ -269,7 +271,8 @@ put_queues(struct overview *overview)
 		const char *name = get_string(queue, "name");
 
 		add_value(rows,
-		    copy_members(json_object(), queue, "name waiting held running paused oldest unreadable share"));
+		    copy_members(json_object(), queue,
+			"name waiting held running unstarted paused oldest unreadable share"));
 		if (get_bool(queue, "paused")) {
 			row = add_manual(overview, "QueuePaused", name);
 			put_pause(row, queue);

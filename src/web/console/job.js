@@ -24,6 +24,7 @@ import {
 	objectHeading,
 	runTime,
 	scheduleAddress,
+	shownState,
 	table,
 	taskMark,
 	taskName,
@@ -100,7 +101,7 @@ const tryTable = job =>
 							),
 				],
 			],
-			[C.state, 90, '', task => task.state],
+			[C.state, 90, '', shownState],
 			[
 				null,
 				0,

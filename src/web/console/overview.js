@@ -179,8 +179,13 @@ const queueTable = ({ queues, queues_more }) =>
 		'queues',
 		[
 			[C.queue, 0, '', row => h('a', { href: queueAddress(row.name) }, row.name)],
-			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting)],
-			[C.runningCount, 70, 'right', row => number(row.unreadable ? null : row.running)],
+			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting + row.unstarted)],
+			[
+				C.runningCount,
+				70,
+				'right',
+				row => number(row.unreadable ? null : row.running - row.unstarted),
+			],
 			queues.some(row => 'share' in row) && [C.share, 56, 'right wide', row => percent(row.share)],
 			[C.oldest, 62, 'right second', row => duration(age(row.oldest)).replace(/ h .*/, ' h')],
 		].filter(Boolean),

@@ -24,11 +24,11 @@ export const watches = () => ({
 function usage(queue) {
 	const count = (n, state) => link(address('/jobs', { queue: queue.name, state }), number(n));
 	return factSection(S.usage, [
-		[T.column.running, count(queue.running, 'running')],
+		[T.column.running, count(queue.running - queue.unstarted, 'running')],
 		[
 			T.column.Waiting,
 			[
-				count(queue.waiting, 'waiting'),
+				count(queue.waiting + queue.unstarted, 'waiting'),
 				queue.reason && ` (${T.reasons[queue.reason] ?? queue.reason})`,
 			],
 		],

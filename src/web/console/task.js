@@ -23,6 +23,7 @@ import {
 	runTime,
 	scheduleAddress,
 	second,
+	shownState,
 	taskName,
 	workerLink,
 } from './widgets.js';
@@ -72,7 +73,7 @@ function stateLine(task) {
 	const why = reasonsOf(task).filter(phrase => phrase && phrase !== task.state);
 	return h(
 		'p',
-		h('b', { class: color }, S.state(task.state)),
+		h('b', { class: color }, S.state(shownState(task))),
 		task.worker && [S.on, workerLink(task.worker)],
 		runTime(task) >= 0 && S.runTime(stopwatch(runTime(task)), isLive(task)),
 		why.length > 0 ? [': ', second(why.join('; '))] : '.',

@@ -49,8 +49,12 @@ const MARKS = {
 	cancelled: 'cancelled skipped returned',
 };
 export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
+/** A prefetched task has the state "running" in the API, although it still waits for a slot on its worker. */
+const isPrefetched = task => task.state === 'running' && task.reason === 'NotStarted';
+export const shownState = task => (isPrefetched(task) ? 'assigned' : task.state);
 /** A member that was given up, or a job with such members, is done, but must not look like a success. */
-export const taskMark = task => (task.given_up && task.state === 'done' ? 'abandoned' : markOf(task.state));
+export const taskMark = task =>
+	task.given_up && task.state === 'done' ? 'abandoned' : markOf(isPrefetched(task) ? 'waiting' : task.state);
 export const WORKER_MARKS = {
 	lost: 'failed',
 	unhealthy: 'warning',

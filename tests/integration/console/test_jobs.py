@@ -5,7 +5,7 @@ import time
 import unittest
 
 from console.pages import open_console
-from console.test_actions import act, choose, confirm, press, start, submit_and_wait, take_outcome
+from console.test_actions import act, choose, confirm, items, press, start, submit_and_wait, take_outcome
 from harness import stories
 from harness.browser import Keys
 from harness.democlusters import start_web, zkq
@@ -132,6 +132,25 @@ class Jobs(unittest.TestCase):
             self.check_resume(cluster, page)
             self.check_tries(cluster, run, page)
             self.assertEqual(page.run(CHECK_GRAPHS), [])
+
+    @stories.slow
+    def test_prefetched_members_are_not_running(self):
+        with open_console(start) as (cluster, _, page):
+            # The short members make the worker prefetch the long ones.
+            job = zkq(cluster, "submit", "--array=1-640", "--shell", "[ $ZKQ_INDEX -le 600 ] || sleep 600").strip()
+
+            def has_prefetched():
+                queue = items(cluster, "queue", "list")[0]
+                started = queue["running"] - queue["unstarted"]
+                return queue["unstarted"] and started == 4 and queue["waiting"] + queue["running"] == 40
+
+            cluster.wait(has_prefetched, 120, "only long members remain, and some are prefetched")
+            page.visit("/", "4 tasks running, 36 waiting", "not started yet")
+            page.visit("/job/" + job, "4 running")
+            page.visit("/worker/w1", "assigned")
+            self.assertRegex(zkq(cluster, "queue", "list", "-o", "name,waiting,running"), r"default +36 +4\n")
+            members = zkq(cluster, "status", job + "[601-640]")
+            self.assertEqual((members.count("RUNNING"), "ASSIGNED" in members), (4, True))
 
     @stories.slow
     def test_give_up(self):

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "core/tree/claim.h"
 #include "core/tree/workload.h"
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
@@ -94,6 +95,16 @@ add_report(json_t *item, const struct tree *tree, const struct worker *worker, c
 		put_ms(item, "reported_seconds", age_ms);
 	if (report->lost_after_ms > 0)
 		put_ms(item, "lost_after_seconds", report->lost_after_ms);
+}
+
+static int
+count_unstarted(const struct worker *worker)
+{
+	int count = 0;
+
+	for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next)
+		count += worker_reports_unstarted(claim);
+	return count;
 }
 
 static void
@@ -200,6 +211,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
 	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
 	put_int(item, "running", (int64_t)worker->unresolved);
+	put_int(item, "unstarted", count_unstarted(worker));
 	put_int(item, "claims", (int64_t)worker->unresolved);
 	if (report)
 		add_report(item, tree_snapshot_tree(snapshot), worker, report);

@@ -59,7 +59,7 @@ job_member_state(const struct job *live, const uint8_t *ends, uint32_t number)
 		const uint32_t block = number / MULTI_TASKS_MAX;
 
 		if (task)
-			return waiting_state(task);
+			return waiting_is_prefetched(task) ? STATE_WAITING : waiting_state(task);
 		if (block < live->block_count && live->blocks[block])
 			end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
 	} else {
