@@ -104,6 +104,7 @@ endif
 	%D%/story_others.c \
 	%D%/story_pause.c \
 	%D%/story_pinned.c \
+	%D%/story_preempt.c \
 	%D%/story_priority.c \
 	%D%/story_queue.c \
 	%D%/story_races.c \

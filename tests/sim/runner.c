@@ -446,14 +446,16 @@ kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state sta
 	attempt->outcome.has_exit = false;
 	attempt->outcome.machine_at_fault = false;
 	attempt->outcome.signal = 9;
-	plan_end(runner, attempt, now_us(runner) + agenda_between(&runner->cluster->agenda, 1000, grace_us));
+	const int64_t least_us = runner->cluster->conf.stop_ms ? grace_us / 2 : 1000;
+	plan_end(runner, attempt, now_us(runner) + agenda_between(&runner->cluster->agenda, least_us, grace_us));
 }
 
 /* FX_KILL. */
 static void
 stop_attempt(struct runner *runner, struct attempt *attempt, const struct fx_kill *kill)
 {
-	int64_t grace_ms = kill->grace_ms < 0 ? GRACE_MS : kill->grace_ms;
+	const int64_t stop_ms = runner->cluster->conf.stop_ms, own_grace_ms = stop_ms ? stop_ms : GRACE_MS;
+	const int64_t grace_ms = kill->grace_ms < 0 ? own_grace_ms : kill->grace_ms;
 
 	if (is_paused(attempt))
 		reached(runner->cluster, REACHED_FROZEN_KILLED);

@@ -15,6 +15,7 @@ Suite *story_submit(void);
 Suite *story_health(void);
 Suite *story_load(void);
 Suite *story_bridge(void);
+Suite *story_preempt(void);
 Suite *story_priority(void);
 Suite *story_queue(void);
 Suite *story_update(void);
@@ -64,6 +65,7 @@ main(void)
 	srunner_add_suite(runner, story_health());
 	srunner_add_suite(runner, story_load());
 	srunner_add_suite(runner, story_bridge());
+	srunner_add_suite(runner, story_preempt());
 	srunner_add_suite(runner, story_priority());
 	srunner_add_suite(runner, story_queue());
 	srunner_add_suite(runner, story_update());
