@@ -128,6 +128,7 @@ struct inbox_entry {
 
 struct fifo_debt {
 	struct itask *task;
+	struct task_name name; /* when it was claimed; a recalled task can get another priority */
 	int64_t claimed_ms;
 	struct blob *report; /* of its worker, at that time */
 };
@@ -792,8 +793,8 @@ claim_created(struct invariant *invariant, struct itask *task, const struct node
 			invariant->debts =
 			    need(realloc(invariant->debts, (size_t)invariant->debt_room * sizeof *invariant->debts));
 		}
-		invariant->debts[invariant->debt_count++] =
-		    (struct fifo_debt){ task, time_ms, blob_keep(tree_parent(invariant->tree, path)->blob) };
+		invariant->debts[invariant->debt_count++] = (struct fifo_debt){ task, task->name, time_ms,
+			blob_keep(tree_parent(invariant->tree, path)->blob) };
 	}
 }
 
@@ -1900,9 +1901,9 @@ look_at_fifo(struct invariant *invariant, int64_t time_ms)
 			if (other->in_tasks && other->claims_ever == 0 && !other->cancelled &&
 			    could_start(other, debt->claimed_ms) && strcmp(other->queue, debt->task->queue) == 0 &&
 			    /* Classes of one priority take turns. */
-			    (other->name.priority != debt->task->name.priority ||
-				other->name.class_hash == debt->task->name.class_hash) &&
-			    task_order(other->seg, &other->name, debt->task->seg, &debt->task->name) < 0 &&
+			    (other->name.priority != debt->name.priority ||
+				other->name.class_hash == debt->name.class_hash) &&
+			    task_order(other->seg, &other->name, debt->task->seg, &debt->name) < 0 &&
 			    fits_as_well(invariant, other, debt->task) && !fails_there(other, debt->report))
 				invariant_break(invariant, "task %s was assigned before %s", debt->task->key,
 				    other->key);
