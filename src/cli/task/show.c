@@ -348,12 +348,13 @@ print_definition(const json_t *task)
 	else if (has_string(task, "reason_code", "Invalid"))
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
-	/* The definition of a notification has the whole URL of its webhook. */
-	const bool is_notification =
-	    get_string(definition, "hook_of") && has_prefix(get_string_or(task, "command", ""), "zkq notify ");
+	if (definition && !get_bool(task, "from_history")) {
+		json_auto_t *shown = json_copy((json_t *)definition);
 
-	if (definition && !get_bool(task, "from_history") && !is_notification) {
-		task_print_definition(definition);
+		/* The arguments of a notification have the whole URL of its webhook. */
+		if (has_prefix(get_string_or(task, "command", ""), "zkq notify ") && json_object_get(shown, "argv"))
+			put_string(shown, "argv", get_string(task, "command"));
+		task_print_definition(shown);
 	} else {
 		print_text("About", "", task, "description");
 		print_text("Command", "", task, "command");

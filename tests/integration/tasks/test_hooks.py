@@ -201,7 +201,7 @@ class Hooks(unittest.TestCase):
             shown = cluster.zkq("show", *cluster.wait(waiting, 30, "two hook tasks")).stdout
             for text, count in (
                 ("zkq notify mailto:ops", 1),
-                ("zkq notify https://host/x", 1),
+                ("zkq notify https://host/...", 1),
                 ("Hook of   " + task, 2),
                 ("CPUs", 0),
             ):
