@@ -147,8 +147,10 @@ apply_outcome(struct comparison *comparison, json_t *record)
 	if (!comparison->overlaps_pass)
 		inventory_raise(record, &found.inventory);
 	/* The restored copy was made after the last comparison that it knows. */
-	if (is_restored)
+	if (is_restored) {
 		handshake_add_loss(record, get_time(record, "compared_at"), comparison->now_ms);
+		put_time(record, "restore_noticed", comparison->now_ms);
+	}
 	if (is_restored || comparison->missing_files > 0)
 		json_object_del(record, "archived");
 	put_int(record, "compared", MAX(comparison->number, found.number) + 1);

@@ -57,22 +57,25 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 			const struct history_gap gap = note->record.gaps.list[i];
 
 			list[(*count)++] = (struct missing_period){ gap.from_ms, gap.until_ms,
-				gap.lost ? MISSING_LOST : MISSING_UNRECORDED };
+				gap.lost ? MISSING_LOST : MISSING_UNRECORDED, GAP_OF_REMOVAL };
 		}
 	} else if (done->stat.length > 0) {
 		/* Every removal writes done, so the removed results have ended before that. */
-		list[(*count)++] = (struct missing_period){ 0, done->stat.mtime_ms, MISSING_UNRECORDED };
+		list[(*count)++] =
+		    (struct missing_period){ 0, done->stat.mtime_ms, MISSING_UNRECORDED, GAP_OF_REMOVAL };
 	}
 	if (has_record(store) && store->record.store.history_since_ms)
-		list[(*count)++] = (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED };
+		list[(*count)++] =
+		    (struct missing_period){ 0, store->record.store.history_since_ms, MISSING_DELETED, GAP_OF_REMOVAL };
 	for (int i = 0; has_record(store) && i < store->record.store.loss_count; i++) {
 		const struct history_gap loss = store->record.store.losses[i];
 
-		list[(*count)++] = (struct missing_period){ loss.from_ms, loss.until_ms, MISSING_LOST };
+		list[(*count)++] = (struct missing_period){ loss.from_ms, loss.until_ms, MISSING_LOST, GAP_OF_STORE };
 	}
 	/* A restore loses the results that the store has not yet recorded, and the age of its copy is unknown. */
 	if (has_record(root) && root->record.root.restored_ms > settings->stat.ctime_ms)
-		list[(*count)++] = (struct missing_period){ 0, root->record.root.restored_ms, MISSING_LOST };
+		list[(*count)++] =
+		    (struct missing_period){ 0, root->record.root.restored_ms, MISSING_LOST, GAP_OF_RESTORE };
 	qsort(list, (size_t)*count, sizeof *list, compare_periods);
 	return ZKQ_OK;
 }

@@ -14,6 +14,11 @@ struct missing_period {
 		MISSING_LOST,       /* the store has missed or lost records, or the tree was restored or imported */
 		MISSING_DELETED,    /* the records have expired, or were lost with the files of the store */
 	} cause;
+	enum missing_source {
+		GAP_OF_REMOVAL, /* results or records have been removed, or an import has left them behind */
+		GAP_OF_STORE,   /* the store lacks records, whose results may still be in ZooKeeper */
+		GAP_OF_RESTORE, /* the last restore that a daemon has noticed, even if the queue had no history then */
+	} source;
 };
 
 /* Returns "unrecorded", "lost" or "deleted". */
