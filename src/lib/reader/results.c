@@ -500,15 +500,28 @@ compare_creation(const struct found_result *one, const struct found_result *othe
 	return strverscmp(one->id.token, other->id.token);
 }
 
-static int
-compare_newest_first(const void *a, const void *b)
+int
+compare_tied_ids(const struct task_id *one, const struct task_id *other)
 {
+	const int by_queue = strcmp(one->queue, other->queue);
+
+	if (by_queue)
+		return by_queue;
+	if (one->seg != other->seg)
+		return COMPARE(other->seg, one->seg);
+	return strverscmp(other->token, one->token);
+}
+
+static int
+compare_newest_first(const void *a, const void *b, void *context)
+{
+	const struct result_search *search = context;
 	const struct found_result *one = a;
 	const struct found_result *other = b;
 
 	if (one->summary->facts.time_ms != other->summary->facts.time_ms)
 		return COMPARE(other->summary->facts.time_ms, one->summary->facts.time_ms);
-	return compare_creation(other, one);
+	return search->breaks_ties_by_id ? compare_tied_ids(&one->id, &other->id) : compare_creation(other, one);
 }
 
 static int
@@ -570,8 +583,11 @@ pass_matches(struct scan *scan, int64_t since_ms)
 	if (ready == 0 || scan->search->wanted == 0)
 		return ZKQ_OK;
 
-	qsort(scan->matches, (size_t)scan->match_count, sizeof *scan->matches,
-	    scan->search->kind == SEARCH_NEWEST_FIRST ? compare_newest_first : compare_as_stored);
+	if (scan->search->kind == SEARCH_NEWEST_FIRST)
+		qsort_r(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_newest_first,
+		    scan->search);
+	else
+		qsort(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_as_stored);
 	while (error == ZKQ_OK && ready && scan->search->wanted) {
 		const int count = (int)MIN(MIN(ready, PAGE_MAX), scan->search->wanted);
 
@@ -602,7 +618,12 @@ search_batch(struct scan *scan, int *next, int size)
 
 	if (error != ZKQ_OK)
 		return error;
-	return pass_matches(scan, holds_back ? scan->unread_ms : INT64_MIN);
+	if (!holds_back)
+		return pass_matches(scan, INT64_MIN);
+	/* An unread result of the same millisecond may have the id that comes first. */
+	if (scan->search->breaks_ties_by_id && scan->unread_ms != NEVER)
+		return pass_matches(scan, scan->unread_ms + 1);
+	return pass_matches(scan, scan->unread_ms);
 }
 
 static int

@@ -38,10 +38,17 @@ enum search_kind {
 	SEARCH_FAILURES,     /* labelled results other than skipped ones, in no order */
 };
 
+/*
+ * Orders two tasks that have ended in the same millisecond, as for qsort(), in a list that has the newest first. A
+ * record of the history has no zxid, so only the ids give the same order before and after a result leaves ZooKeeper.
+ */
+int compare_tied_ids(const struct task_id *one, const struct task_id *other);
+
 struct result_search {
 	/* Set by the caller: */
 	struct zkq_call *call;
 	enum search_kind kind;
+	bool breaks_ties_by_id; /* SEARCH_NEWEST_FIRST uses compare_tied_ids() instead of the order of creation */
 	const struct filter *filter;
 	json_t *queues;         /* an array of names */
 	const json_t *excluded; /* a set of ids, or NULL */
