@@ -18,6 +18,16 @@ history_use_is_automatic(void)
 	return history_use.automatic != SEARCH_NEVER && !history_use.always && !history_use.never;
 }
 
+bool
+history_use_reaches_back(const json_t *request)
+{
+	if (!history_use_is_automatic())
+		return false;
+	if (get_string(request, "since"))
+		return true;
+	return !history_use.needs_since && (get_string(request, "until") || get_string(request, "schedule"));
+}
+
 void
 history_use_allow(json_t *request)
 {

@@ -18,6 +18,7 @@ extern struct history_use {
 	bool always, never;              /* the options --history and --no-history */
 	enum automatic_search automatic; /* a command with HISTORY_ROWS sets it before it selects tasks */
 	bool needs_since;                /* --schedule and --until alone cause no automatic search */
+	bool lacks_queue_option;         /* a message must not propose -Q */
 } history_use;
 
 /* Only for commands that change no task. */
@@ -31,7 +32,9 @@ extern struct history_use {
 
 /* Returns whether the command may search the history unasked. */
 bool history_use_is_automatic(void);
-/* If so, lets a request with a selector search the history as far as that is needed. */
+/* Returns whether the selector in a request has a period or schedule that asks for such a search. */
+bool history_use_reaches_back(const json_t *request);
+/* If the command may search unasked, lets a request with a selector search the history as far as needed. */
 void history_use_allow(json_t *request);
 /*
  * Prints on standard error what a reply, which may be NULL, has noted about the history: that it was left out, is
