@@ -111,6 +111,14 @@ class Output(unittest.TestCase):
 
 
 class History(unittest.TestCase):
+    def check_many_newer_failures(self, cluster, page):
+        dispatcher = cluster.dispatcher("d2")
+        cluster.zkq("wait", *cluster.submit_many([{"shell": "exit 1", "retries": 0}] * 101))
+        dispatcher.terminate()
+        page.visit("/failures?since=all&utc=1", "Only the newest are shown.")
+        page.click("section a[href^='/failures'][href*=until]")
+        page.wait_for_text("Failures in the history")
+
     @stories.slow
     def test_records(self):
         with open_console(democlusters.start_empty, "--allow-actions") as (cluster, _, page):
@@ -127,6 +135,7 @@ class History(unittest.TestCase):
             self.assertNotIn("zkq retry", page.text())
             page.visit("/failures?since=all", "No open failures.", "Failures in the history", "old")
             self.assertEqual(page.layout_problems([390, 1440]), [])
+            self.check_many_newer_failures(cluster, page)
             page.visit("/queue/default", "kept for 400 d")
             self.assertNotIn("keep_history", page.text())
 
@@ -138,7 +147,7 @@ class History(unittest.TestCase):
             page.wait_for_text("does not refresh itself", "searched for the whole period")
             self.assertEqual(page.run(LISTED_IDS), [task])
             store.terminate()
-            page.visit("/jobs?since=2026-02-01", "Older tasks may be missing: cannot read the history")
+            page.visit("/jobs?since=2026-02-01&until=2026-04-01", "Older tasks may be missing: cannot read the history")
 
     @stories.slow
     def test_time_range(self):
