@@ -15,6 +15,7 @@ UNIT_TESTS = \
 	%D%/test_deadlines \
 	%D%/test_disk \
 	%D%/test_dispatcher \
+	%D%/test_download_cache \
 	%D%/test_driver \
 	%D%/test_duration \
 	%D%/test_error_line \

@@ -3,14 +3,16 @@
 
 The tests stop the dispatcher and play its part, so that they need not wait for retention.
 """
+import datetime
 import json
 import signal
 import subprocess
 import sys
 import time
+import unittest
 
-from harness import historyfiles, manpages, stories
-from harness.httpclient import Events, Web
+from harness import historyfiles, manpages, plantedhistory, stories
+from harness.httpclient import KEY, Events, Web, serve
 from harness.plantedhistory import make_line
 from store.test_history_read import DEADLINE_S, Case
 
@@ -128,10 +130,55 @@ class Search(Case):
         self.assertIn(HINT, self.zkq("retry", "--dry-run", "backup").stderr)
         self.assertIn(HINT, self.zkq("status", "--outcome", "gone", code=1).stderr)
         self.assertEqual(self.zkq("status", "--outcome", "--history", "gone").stdout, "success\n")
+        self.check("status --since=30d gone", later[2:])
+        self.zkq("logs", "--since=30d", "gone")
+        self.zkq("logs", "--since=30d", "--no-history", "gone", code=1)
 
         self.store.terminate()
         self.assertEqual(self.zkq("status", "--outcome", "backup", code=69).stdout, "")
         self.assertRegex(self.zkq("status", "backup").stderr, "warning: .*cannot read the history")
+
+    def test_names_in_other_queues(self):
+        """Only the queue default has records."""
+        self.zkq("queue", "create", "plain")
+        self.zkq("queue", "create", "kept", "--keep-history=400d")
+        self.cluster.worker("w2", queues="plain,kept")
+        for queue in "plain", "kept":
+            self.run_task("--queue=" + queue, "--name=in-" + queue, "true")
+        for name in "load", "unused":
+            self.zkq("cron", "set", name, "--queue=plain", "--at=02:30", "true")
+            self.zkq("cron", "pause", name, "--queue=plain")
+        self.zkq("cron", "run", "--wait", "--queue=plain", "load")
+        self.cluster.wait(lambda: self.cluster.record("/zkq/queues/kept/done"), DEADLINE_S, "the first horizon")
+        later = self.run_task("true")
+        self.dispatcher.terminate()
+        statuses = {
+            line: self.zkq(*line.split(), code=None).returncode for line in ("logs --failed load", "logs unused")
+        }
+        self.remove(later)
+        self.store.terminate()
+
+        for line, status in statuses.items():
+            self.zkq(*line.split(), code=status)
+        self.assertIn(HINT, self.zkq("status", "--outcome", "in-plain").stderr)
+        for command in ["status", "--outcome"], ["get"]:
+            self.assertIn("add --no-history", self.zkq(*command, "in-kept", code=69).stderr)
+        self.assertRegex(self.zkq("show", "in-kept", code=69).stderr, "add -Q .* --no-history")
+        for option in "-Qkept", "--no-history":
+            self.zkq("show", option, "in-kept")
+
+    def test_ties_keep_their_order(self):
+        segment = self.run_task("true").rpartition(".")[0]
+        self.dispatcher.terminate()
+        tasks = [segment + "." + letter * 12 for letter in "cadbe"]
+        for task in tasks:
+            result = {"v": 1, "id": task, "state": "done", "exit": 0, "at": day(1) + "T12:00:00Z"}
+            self.cluster.client.create(self.cluster.result_path(task), json.dumps(result).encode())
+        first = self.zkq("results", "--count=4", "--no-header", "--output=id").stdout.split()
+        self.assertEqual(len(first), 4)
+        for removed in tasks[3:], tasks[:3]:
+            self.remove(*removed)
+            self.check("results --count=4 --history", first)
 
     def test_runs(self):
         def run(name, days_ago):
@@ -172,6 +219,40 @@ class Search(Case):
         self.check("status --since=25d", everything[:2])
         self.check("status --history --count=2", everything[:2])
         self.check("status --until=35d", [FAILED])
+
+    def test_lost_files_leave_the_horizon(self):
+        def count_files():
+            historyfiles.compare(self.cluster, self.store)
+            return sum(historyfiles.record(self.cluster)["inventory"]["files"])
+
+        recent = self.plant_old_tasks()
+        self.cluster.wait(lambda: count_files() == 3, DEADLINE_S, "the files are counted")
+        for name in historyfiles.names(self.cluster.objects):
+            if day(20) not in name:
+                self.cluster.objects.remove(name)
+        historyfiles.compare(self.cluster, self.store)
+        self.assertEqual(len(historyfiles.losses(self.cluster)), 2)
+        self.check("status --since=60d", [recent, DONE], LOSS)
+        self.check("status --since=60d --quiet", [recent, DONE])
+        self.check("status --since=30d", [recent, DONE])
+        self.store.terminate()
+        self.check("status --since=1d", [recent])
+
+    def test_restore_before_the_history_is_no_loss(self):
+        def note_restore():
+            root, now = self.cluster.root, datetime.datetime.now(datetime.timezone.utc)
+            record = self.cluster.record(root) | {"restored": now.isoformat(timespec="milliseconds")}
+            self.cluster.client.set(root, json.dumps(record).encode())
+
+        self.zkq("queue", "create", "late")
+        self.dispatcher.terminate()
+        note_restore()
+        self.zkq("queue", "set", "late", "--keep-history=400d")
+        historyfiles.run_pass(self.cluster, "late")
+        self.assertNotIn(LOSS, self.zkq("status", "-Qlate", "--history").stderr)
+        note_restore()
+        self.assertIn(LOSS, self.zkq("status", "-Qlate", "--history").stderr)
+        self.assertNotIn(LOSS, self.zkq("status", "-Qlate", "--until=1d").stderr)
 
     @stories.direct
     def test_import_and_reset_raise_the_horizon(self):
@@ -255,3 +336,28 @@ class Search(Case):
         reply = Web(self.cluster)("POST", "/v1/task.list", request)
         self.assertEqual([item["id"] for item in reply["items"]], [DONE])
         self.assertEqual(reply["history_searched_since"][:10], day(29))
+
+
+class Keys(unittest.TestCase):
+    @stories.direct
+    def test_sets_of_keys_share_no_downloads(self):
+        def watch(token, count):
+            """Another count makes another watch."""
+            request = {"scope": "all", "auto_history": "optional", "count": count}
+            events = Events(web, ("task.list", request), token=token)
+            self.addCleanup(events.close)
+            (reply,) = events.until(lambda: events.replies).replies.values()
+            return [item["id"] for item in reply["items"]], "history_error" in reply
+
+        with serve(workers=0) as (cluster, web):
+            cluster.store(twin=False)
+            cluster.leader().terminate()
+            cluster.zkq("queue", "set", "default", "--keep-history=400d")
+            plantedhistory.plant(cluster, "901/%s.0" % day(20), make_line(DONE, day(20)))
+            historyfiles.set_horizon(cluster, day(7))
+            historyfiles.run_pass(cluster)
+            self.assertEqual(watch(KEY, 5), ([DONE], False))
+            (name,) = historyfiles.names(cluster.objects)
+            cluster.objects.write(name, bytes(len(cluster.objects.read(name))))
+            self.assertEqual(watch(KEY, 6), ([DONE], False))
+            self.assertEqual(watch(KEY + " digest:other:1", 5), ([], True))
