@@ -353,7 +353,7 @@ class PlantedRecords(Case):
         tasks = ["default.900.%012d" % number for number in range(24)]
         filler = {task: os.urandom(30000).hex() + "." * 900000 for task in tasks}
         self.plant("900/2026-03-01.0", *(make_line(task, "2026-03-01", unknown=filler[task]) for task in tasks))
-        self.assertEqual(self.list_ids(), tasks)
+        self.assertEqual(self.list_ids(), tasks[::-1])
         self.assertEqual(self.list_ids(tasks[-1], tasks[0]), [tasks[-1], tasks[0]])
 
         line, name = make_line(self.OTHER, "2026-03-02"), self.name_file("901/2026-03-02.0.jsonl.gz")
