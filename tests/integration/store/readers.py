@@ -15,6 +15,7 @@ import urllib.parse
 
 from harness import manpages
 from harness.stories import schema
+from store.test_history_read import list_parameters
 
 Answer = collections.namedtuple("Answer", "status text")
 
@@ -39,7 +40,18 @@ EXPRESSIONS = """task('{task}').output(); task('{task}').files(); task('{task}')
 FIRST_PAGES = """/ /jobs /schedules /workers /failures /failures?since=all /usage /queue/gpu /?q=report /?q={task}
     /schedules?name=load&queue=default /schedules?name=sales&queue=default /jobs?name=report /jobs?state=failed
     /jobs?since={since}&until={until} /task/{task} /task/{failure} /task/{retried} /job/{array} /job/{pipeline}"""
-SELECTORS = "error name queue schedule since states submitter until worker".split()
+# Any other parameter of the API needs a sample value, unless it is a boolean or an enumeration.
+EXEMPT_PARAMETERS = {
+    "have their own questions": "history id ids scope",
+    "limit the time or the effort": "max_examined max_files read_ahead timeout_seconds wait wait_seconds",
+    "choose a part of the same answer": "cursor fields first last offset totals_up_to",
+    "choose a part of the output or files of one task": "attempt find first_line from lines path resume task",
+    "do not concern ended tasks": "follows sha256 upcoming",
+    "are covered by the table of zkq status": "problems",
+    "only move the boundaries of days": "utc_offsets",
+}
+# These are asked only once, because none of their parameters concerns ended tasks.
+EXEMPT_METHODS = "/schedule.check", "/worker.list"
 
 READ_PAGE = """return [
     ['main', 'dialog'].map(name => document.querySelector(name)?.innerText ?? '').join(''),
@@ -55,6 +67,12 @@ AWAIT_CALM = """return new Promise(done => {
         if (calm === 5) done(clearInterval(timer));
     }, 100);
 })"""
+
+
+def describe_parameters(operation):
+    """Returns the schema of each query parameter of a route."""
+    parameters = map(schema.resolve, operation.get("parameters", []))
+    return {each["name"]: each["schema"] for each in parameters if each["in"] == "query"}
 
 
 class Readers:
@@ -116,10 +134,33 @@ class Readers:
                 for option in re.findall(r"--([a-z-]+)=[A-Z]\S*\s+tasks ", text):
                     lines += ["%s --%s={%s}%s" % (command, option, option, more) for more in ("", " --history")]
             assert any(line.split()[0] == command for line in lines), "zkq %s needs a question" % command
-        for line in lines:
+        for line in lines + self.list_usage_lines():
             self.add("zkq " + line, self.ask_command, line)
             if re.search("since|backup|@|--all", line):
                 self.add("zkq %s (by URL)" % line, self.ask_command, line, True)
+
+    def list_usage_lines(self):
+        def list_options(command):
+            return set(re.findall(r"(?m)^ +(?:-\w, )?--([a-z-]+)=", self.ask_command(command + " --help-all").text))
+
+        parameters = list_parameters("cluster.usage")
+        options = {name: parameters.get(name, {}) for name in sorted(list_options("usage") - list_options("ping"))}
+        assert "by" in options, options
+        return ["usage --csv --%s=%s" % each for each in self.list_values(options)]
+
+    def list_values(self, parameters):
+        """Yields each name and value to ask with. parameters maps names to schemas."""
+        for name, parameter in parameters.items():
+            parameter = schema.resolve(parameter)
+            if any(name in names.split() for names in EXEMPT_PARAMETERS.values()):
+                continue
+            if name in self.samples:
+                yield name, self.samples[name]
+            elif parameter.get("type") == "boolean":
+                yield from ((name, value) for value in (False, True))
+            else:
+                assert "enum" in parameter, "the parameter %s needs a sample value or an exemption" % name
+                yield from ((name, value) for value in parameter["enum"])
 
     def list_requests(self, parameters):
         ids = [text.format(**self.samples) for text in ("{task}", "{array}", "{array}[*]", "{pipeline}/sum")]
@@ -127,16 +168,19 @@ class Readers:
         yield scope
         yield from ({"id": text} for text in ids if "id" in parameters)
         yield from ({"ids": [text]} for text in ids if "ids" in parameters)
-        yield from (scope | {name: self.samples[name]} for name in SELECTORS if name in parameters)
+        base = {"id": ids[0]} if "id" in parameters else scope
+        yield from (base | {name: value} for name, value in self.list_values(parameters))
         if parameters.get("history", {}).get("type") == "integer":
             yield {"name": "load", "history": 400}
 
     def add_methods(self):
-        """The server is read-only, so it refuses the methods that change something, both times alike."""
+        """The server is read-only, so it refuses the methods that change something."""
         for path, operations in schema.SPEC["paths"].items():
             if re.fullmatch(r"/\w+\.\w+", path) and "post" in operations:
+                if '"ReadOnly"' in self.ask_http(path, {}).text:
+                    continue
                 body = schema.resolve(operations["post"]["requestBody"]["content"]["application/json"]["schema"])
-                for request in self.list_requests(body.get("properties", {})):
+                for request in self.list_requests({} if path in EXEMPT_METHODS else body.get("properties", {})):
                     self.add("POST %s %s" % (path, json.dumps(request)), self.ask_http, path, request)
 
     def add_routes(self):
@@ -144,10 +188,11 @@ class Readers:
             if "get" not in operations or template in ("/events", "/openapi.json"):
                 continue
             path = template.format(id=self.samples["task"], queue="default", name="load", worker="w1")
-            names = {schema.resolve(each)["name"] for each in operations["get"].get("parameters", [])}
+            parameters = describe_parameters(operations["get"])
             paths = [path]
-            if "scope" in names:
-                paths += ["%s?scope=all&%s=%s" % (path, name, self.samples[name]) for name in names & set(SELECTORS)]
+            for name, value in self.list_values(parameters):
+                text = value if isinstance(value, str) else json.dumps(value)
+                paths.append("%s?%s%s=%s" % (path, "scope=all&" * ("scope" in parameters), name, text))
             for each in paths:
                 self.add("GET " + each, self.ask_http, each)
 

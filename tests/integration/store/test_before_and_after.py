@@ -27,11 +27,11 @@ PIPELINE = {
 }
 # Ids, the output of the tasks, and the words of --outcome.
 FACT = re.compile(r"(?m)(?:default|gpu)\.\d+\.[a-z0-9]{12}(?:_\d+)?|OUT-[a-z]+[-\d]*(?![a-z{$])|^(?:success|failed)$")
-TOTAL = re.compile(r'(?m)^\w+,\d+,\d+|"(?:tasks|failures)": ?\d+')
+TOTAL = re.compile(r'(?m)^.*?,\d+,\d+(?=,)|"(?:tasks|failures)": ?\d+')
 OMISSION = re.compile(r'history was left out|only in the history|"history_omitted": ?true')
 # The questions that must be answered in full, and those for which no option searches the history.
 MUST_SEARCH = re.compile(
-    r"console |zkq (?!retry).*(--history|--since|backup| load|@)|zkq (?!retry|wait).*(--until|--schedule)"
+    r"console |zkq usage|zkq (?!retry).*(--history|--since|backup| load|@)|zkq (?!retry|wait).*(--until|--schedule)"
 )
 CANNOT_SEARCH = re.compile(r"zkq retry|.*{prefix}|POST /failure.list")
 
@@ -92,10 +92,14 @@ class BeforeAndAfter(unittest.TestCase):
         """Returns the ids of the work, and a value for each option and parameter that selects tasks."""
         failure = json.loads(self.zkq("show", "--json", self.ids["failure"]).stdout)["items"][0]
         return self.ids | {
+            "count": 5,
             "day": day(3),
             "error": failure["error_hash"],
             "failed_day": day(4),
+            "id_prefix": "gpu.",
+            "limit": 5,
             "name": "report",
+            "period_seconds": 3600,
             "prefix": self.ids["task"].split(".")[2][:8],
             "queue": "gpu",
             "schedule": "load",
