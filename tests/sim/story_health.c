@@ -316,6 +316,29 @@ START_TEST(barred_worker_fails_few_members_of_another_job)
 }
 END_TEST
 
+/* As above, but no member of the first job is left for a trial. The second job comes at once, or much later. */
+START_TEST(second_job_is_protected_while_the_first_runs_elsewhere)
+{
+	char job[100];
+
+	begin();
+	conf->broken = "w1";
+	conf->broken_exit = 1;
+	set_run_time(40 * MINUTE_US);
+	submit(JOB, STREAK_MIN + 1, "0");
+	story_run_ms(story, _i / 2 ? 15 * 60000 : 5000);
+	set_run_time(10000);
+	story_forget(story);
+	snprintf(job, sizeof job, "{'stages':[{'numbers':'1-60','task':{'env':{'ends':'%d'}}}]}", _i % 2);
+	user_submit_job(user, job);
+	story_run_ms(story, 20 * 60000);
+	ck_assert_int_le(count_starts("w1"), STREAK_MIN + 5); /* five trials */
+	story_run_ms(story, 21 * 60000);
+	ck_assert_int_eq(count_starts("w1") + count_starts("w2"), 60);
+	story_end(story);
+}
+END_TEST
+
 Suite *story_health(void);
 
 Suite *
@@ -337,6 +360,7 @@ story_health(void)
 	tcase_add_loop_test(tcase, work_that_fails_everywhere_ends_promptly, 0, 2 * WAYS);
 	tcase_add_loop_test(tcase, prefetched_task_elsewhere_does_not_delay_failing_work, 0, WAYS);
 	tcase_add_loop_test(tcase, barred_worker_fails_few_members_of_another_job, 0, 2);
+	tcase_add_loop_test(tcase, second_job_is_protected_while_the_first_runs_elsewhere, 0, 4);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

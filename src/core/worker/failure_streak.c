@@ -305,16 +305,25 @@ failure_streak_report(struct worker *worker, struct rec_report *report)
 	struct arena *arena = &worker->plan->arena;
 	struct streak *streaks = arena_alloc(arena, STREAKS_MAX * sizeof *streaks);
 	uint64_t *succeeded = arena_alloc(arena, SUCCEEDED_MAX * sizeof *succeeded);
+	const bool any_failing = failure_streak_failing(worker) > 0;
 
 	for (int i = 0; i < worker->streaks.count; i++) {
 		const struct failure_streak *streak = &worker->streaks.list[i];
 		/* Single failures are left out, or different commands that fail once each would fill every report. */
 		const bool repeated = streak->counts.failed > 1 || streak->counts.worst;
+		const bool current = is_failing(streak) || (repeated && worker->now_ms < streak->used_ms + RECENT_MS);
+		/* A streak that still awaits its trial shows that the worker may be at fault for another one too. */
+		const bool is_evidence = any_failing && streak->pause_ms;
 
-		if (is_failing(streak) || (repeated && worker->now_ms < streak->used_ms + RECENT_MS)) {
-			streaks[report->streak_count] = streak->counts;
-			streaks[report->streak_count++].queue = arena_string(arena, streak->queue);
-		}
+		if (!current && !is_evidence)
+			continue;
+		struct streak *reported = &streaks[report->streak_count++];
+
+		*reported = streak->counts;
+		reported->queue = arena_string(arena, streak->queue);
+		/* Old failures must count only while their workload runs or succeeds elsewhere. */
+		if (!current)
+			reported->abnormal = 0;
 	}
 	for (int i = 0; i < SUCCEEDED_MAX; i++) {
 		const struct success *success = &worker->streaks.succeeded[i];
