@@ -7,6 +7,7 @@
 #include "core/leader/leader.h"
 #include "core/placement/kept_place.h"
 #include "core/placement/preempting.h"
+#include "core/placement/reservation.h"
 #include "core/placement/share.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
@@ -44,6 +45,7 @@ struct future_worker {
 	struct worker *worker;
 	struct place_worker place; /* without the victims, and with the booked tasks */
 	struct claims victims;
+	int spent;                 /* the first victims, one for each booked task, whose room those tasks count on */
 	struct claims preemptible; /* the claims that could become victims, least urgent first */
 	enum hold hold;
 	const struct demand *holder;
@@ -64,7 +66,9 @@ struct forecast {
 	struct future_worker *workers; /* in the order of round->workers */
 	struct booking *bookings;
 	int booking_count, booking_room;
-	int required_holds, orders;
+	const struct future_worker *held[RESERVED_MAX]; /* the workers with HOLD_REQUIRED */
+	int held_count, orders;
+	bool several_queues; /* more than one queue may need reservations */
 };
 
 /* ---- the overdue tasks and the workers ---- */
@@ -95,6 +99,47 @@ find_demands(struct forecast *forecast, int priority)
 		for (struct round_class *class = queue->classes; class; class = class->next)
 			for (struct round_line *line = class->lines; line && class->competes; line = line->next)
 				add_demand(forecast, line, priority);
+}
+
+static bool
+is_due_to_reserve(const struct forecast *forecast, const struct round_line *line)
+{
+	for (int priority = PRIORITY_MIN; priority <= PRIORITY_MAX; priority++) {
+		const struct task *first = heap_first(class_ready(line, priority));
+
+		if (first && forecast->d->now_ms - first->seen_ms >= RESERVE_AFTER_MS)
+			return !reservation_is_needless(forecast->round, line);
+	}
+	return false;
+}
+
+static bool
+may_need_reservation(const struct forecast *forecast, const struct round_queue *queue)
+{
+	for (int i = 0; i < forecast->demand_count; i++)
+		if (forecast->demands[i].line->class->queue == queue)
+			return true;
+	for (const struct round_class *class = queue->classes; class; class = class->next)
+		for (const struct round_line *line = class->lines; line && class->competes; line = line->next)
+			if (is_due_to_reserve(forecast, line))
+				return true;
+	return false;
+}
+
+static bool
+several_queues_may_reserve(const struct forecast *forecast)
+{
+	int count = 0;
+
+	for (const struct round_queue *queue = forecast->round->queues; queue && count < 2; queue = queue->next)
+		count += may_need_reservation(forecast, queue);
+	return count > 1;
+}
+
+static void
+take_claim(struct place_worker *place, const struct claim *claim)
+{
+	place_take(place, &claim->task->class->round.place, claim->task->priority);
 }
 
 static void
@@ -173,27 +218,42 @@ has_room(const struct demand *demand, const struct future_worker *future)
 	return fits(demand, &place);
 }
 
-/* Returns whether the task is narrow, and can start as soon as a single one of the victims has ended. */
+static struct claims
+list_unspent_victims(const struct future_worker *future)
+{
+	return (struct claims){ future->victims.list + future->spent, future->victims.count - future->spent };
+}
+
+/* Returns whether the task is narrow, and needs at most one of these victims once the booked tasks have started. */
 static bool
 needs_no_reservation(const struct demand *demand, const struct future_worker *future, struct claims victims)
 {
-	for (int i = 0; i < victims.count && demand->kind.class->placing.need.slots <= UNIT; i++) {
-		struct place_worker place = future->worker->place;
+	if (demand->kind.class->placing.need.slots > UNIT)
+		return false;
+	struct place_worker before = future->place;
 
-		place.closed = false;
-		place.reserved = future->place.reserved;
-		place.spread_count = future->place.spread_count;
+	for (int i = future->spent; i < future->victims.count; i++)
+		take_claim(&before, future->victims.list[i]);
+	for (int i = 0; i < victims.count; i++) {
+		struct place_worker place = before;
+
 		release_claim(&place, victims.list[i]);
 		if (fits(demand, &place))
 			return true;
 	}
-	return false;
+	return fits(demand, &before);
 }
 
 static bool
-can_require_hold(const struct forecast *forecast, const struct future_worker *future)
+can_require_hold(const struct forecast *forecast, const struct demand *demand, const struct future_worker *future)
 {
-	return future->hold == HOLD_REQUIRED || forecast->required_holds < RESERVED_MAX;
+	int own = 0;
+
+	if (future->hold == HOLD_REQUIRED)
+		return true;
+	for (int i = 0; i < forecast->held_count; i++)
+		own += forecast->held[i]->holder->line->class->queue == demand->line->class->queue;
+	return forecast->held_count < RESERVED_MAX && (!forecast->several_queues || own < RESERVED_MAX / 2);
 }
 
 /* Like round_count_spread(), including the booked tasks. */
@@ -235,7 +295,7 @@ choose_victims(struct arena *arena, const struct demand *demand, const struct fu
 	}
 	/* Spare the tasks that need not be stopped after all, beginning with the most urgent. */
 	while (count-- > 0) {
-		place_take(&place, &candidates[count]->task->class->round.place, candidates[count]->task->priority);
+		take_claim(&place, candidates[count]);
 		if (fits(demand, &place))
 			continue;
 		release_claim(&place, candidates[count]);
@@ -253,7 +313,8 @@ count_victims(const struct forecast *forecast, const struct demand *demand, cons
 		return 0;
 	const struct arena_mark mark = arena_mark(forecast->arena);
 	const struct claims victims = choose_victims(forecast->arena, demand, future);
-	const bool keeps_room = can_require_hold(forecast, future) || needs_no_reservation(demand, future, victims);
+	const bool keeps_room =
+	    can_require_hold(forecast, demand, future) || needs_no_reservation(demand, future, victims);
 
 	arena_release(forecast->arena, mark);
 	return keeps_room ? victims.count : 0;
@@ -323,13 +384,15 @@ make_room(struct forecast *forecast, const struct demand *demand)
 
 /* One reservation serves all tasks on a worker: when its task has started, the next check passes it on. */
 static void
-hold_worker(struct forecast *forecast, const struct demand *demand, struct future_worker *future, bool required)
+hold_worker(struct forecast *forecast, const struct demand *demand, struct future_worker *future, bool was_required)
 {
+	const bool required = was_required || !needs_no_reservation(demand, future, list_unspent_victims(future));
+
 	if (future->hold == HOLD_REQUIRED) {
 		if (required && demand->kind.priority > future->holder->kind.priority)
 			future->holder = demand;
-	} else if (required && can_require_hold(forecast, future)) {
-		forecast->required_holds++;
+	} else if (required && can_require_hold(forecast, demand, future)) {
+		forecast->held[forecast->held_count++] = future;
 		future->hold = HOLD_REQUIRED;
 		future->holder = demand;
 	} else if (future->hold == HOLD_NONE) {
@@ -354,6 +417,8 @@ book_task(struct forecast *forecast, struct demand *demand, struct future_worker
 	forecast->bookings = arena_reserve(forecast->arena, forecast->bookings, forecast->booking_count,
 	    &forecast->booking_room, sizeof *forecast->bookings);
 	forecast->bookings[forecast->booking_count++] = (struct booking){ demand, future };
+	if (future->spent < future->victims.count)
+		future->spent++;
 	demand->count--;
 }
 
@@ -436,6 +501,7 @@ book_demands(struct forecast *forecast)
 	const struct round *round = forecast->round;
 	struct demand *demand;
 
+	forecast->several_queues = several_queues_may_reserve(forecast);
 	forecast->workers = arena_alloc(forecast->arena, (size_t)round->worker_count * sizeof *forecast->workers);
 	for (int i = 0; i < round->worker_count; i++)
 		foresee_worker(forecast, (struct worker *)round->workers[i], &forecast->workers[i]);
@@ -449,7 +515,7 @@ book_demands(struct forecast *forecast)
 			continue;
 		}
 		if (future->victims.count)
-			hold_worker(forecast, demand, future, !needs_no_reservation(demand, future, future->victims));
+			hold_worker(forecast, demand, future, false);
 		book_task(forecast, demand, future);
 	}
 	for (int i = 0; i < forecast->booking_count; i++) {

@@ -10,7 +10,8 @@
  * no room in the forecast gets new victims. The orders are znodes, so a new leader finds the same room.
  *
  * The room of a wide task becomes free in parts, which other tasks would take. Such a task gets victims only on a
- * worker that can be reserved, so wide tasks go in waves of RESERVED_MAX workers.
+ * worker that can be reserved, so wide tasks go in waves of RESERVED_MAX workers. As in reservation.h, a queue can rely
+ * on only half of them while another queue needs some.
  */
 #pragma once
 
