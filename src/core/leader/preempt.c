@@ -49,6 +49,7 @@ struct future_worker {
 	struct claims preemptible; /* the claims that could become victims, least urgent first */
 	enum hold hold;
 	const struct demand *holder;
+	bool holds_for_several; /* another line relies on the required hold too */
 };
 
 struct booking {
@@ -354,6 +355,7 @@ stop_victims(struct forecast *forecast, const struct demand *demand, struct futu
 	    victims.count, demand->kind.priority, demand->kind.class->queue);
 	for (int i = 0; i < victims.count; i++) {
 		order_claim(forecast->d, victims.list[i], VERB_REQUEUE, "preempted by a task of higher priority");
+		victims.list[i]->preempted_for = demand->line;
 		add_victim(future, victims.list[i]);
 	}
 	forecast->orders += victims.count;
@@ -389,6 +391,7 @@ hold_worker(struct forecast *forecast, const struct demand *demand, struct futur
 	const bool required = was_required || !needs_no_reservation(demand, future, list_unspent_victims(future));
 
 	if (future->hold == HOLD_REQUIRED) {
+		future->holds_for_several |= required && demand != future->holder;
 		if (required && demand->kind.priority > future->holder->kind.priority)
 			future->holder = demand;
 	} else if (required && can_require_hold(forecast, demand, future)) {
@@ -540,6 +543,25 @@ request_reservations(const struct forecast *forecast, enum hold hold)
 	}
 }
 
+/* Lets narrow tasks use the room of their own victims while the holder of the worker waits for slower ones. */
+static void
+report_stopping_slots(const struct forecast *forecast, const struct future_worker *future)
+{
+	bool has_other_line = false;
+
+	for (int i = 0; i < forecast->booking_count; i++)
+		has_other_line |=
+		    forecast->bookings[i].future == future && forecast->bookings[i].demand != future->holder;
+	if (!has_other_line || future->holds_for_several)
+		return;
+	for (int i = 0; i < future->victims.count; i++) {
+		const struct claim *victim = future->victims.list[i];
+
+		preempting_add_stopping(forecast->round, victim->preempted_for, &future->worker->place,
+		    victim->task->class->round.place.placing.need.slots);
+	}
+}
+
 void
 preempt_run(struct dispatcher *d)
 {
@@ -559,6 +581,8 @@ preempt_run(struct dispatcher *d)
 	preempting_clear(forecast.round);
 	request_reservations(&forecast, HOLD_REQUIRED);
 	request_reservations(&forecast, HOLD_OPTIONAL);
+	for (int i = 0; i < forecast.held_count; i++)
+		report_stopping_slots(&forecast, forecast.held[i]);
 	if (had_reservations || tree->round.preempting_count) {
 		tree->place_due = true; /* the next round applies the reservations */
 		plan_wake(d->plan, d->now_ms + 1);

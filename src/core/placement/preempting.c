@@ -5,6 +5,7 @@
 #include "core/placement/preempting.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 void
 preempting_add(struct round *round, const struct round_line *line, int priority, const struct place_worker *worker,
@@ -25,6 +26,27 @@ preempting_add(struct round *round, const struct round_line *line, int priority,
 	round->preempting[round->preempting_count++] = (struct round_preempting){
 		.line = line, .worker = worker, .priority = priority, .tasks = 1, .required = required
 	};
+}
+
+void
+preempting_add_stopping(struct round *round, const struct round_line *line, const struct place_worker *worker,
+    int64_t slots)
+{
+	const struct round_preempting *request = preempting_find(round, worker);
+
+	if (request && request->line == line)
+		round->preempting[request - round->preempting].stopping_slots += slots;
+}
+
+int64_t
+preempting_reduce_kept_slots(const struct round *round, const struct round_line *line,
+    const struct place_worker *worker, int64_t slots)
+{
+	const struct round_preempting *request = preempting_find(round, worker);
+
+	if (!request || request->line != line || request->stopping_slots <= 0)
+		return slots;
+	return MIN(slots, MAX(request->tasks * slots - request->stopping_slots, 0));
 }
 
 void

@@ -15,6 +15,16 @@
  */
 void preempting_add(struct round *round, const struct round_line *line, int priority, const struct place_worker *worker,
     bool required);
+/*
+ * Notes that the line will get these slots from its own victims on the worker, so that its reservation need not keep
+ * the slots that were freed for other tasks. Pass a negative number when such a victim has ended. Does nothing unless
+ * the worker is requested for this line.
+ */
+void preempting_add_stopping(struct round *round, const struct round_line *line, const struct place_worker *worker,
+    int64_t slots);
+/* Returns how many of the slots that a task of the line needs must be kept free on the worker. */
+int64_t preempting_reduce_kept_slots(const struct round *round, const struct round_line *line,
+    const struct place_worker *worker, int64_t slots);
 void preempting_clear(struct round *round);
 /* Returns the request for the worker, or NULL. */
 const struct round_preempting *preempting_find(const struct round *round, const struct place_worker *worker);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/placement/preempting.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -117,6 +118,9 @@ claim_free(struct tree *tree, struct claim *claim)
 	HASH_DEL(worker->claims, claim);
 	worker->unresolved--;
 	round_remove_claim(&task->class->round, task->priority, &worker->place);
+	if (claim->preempted_for)
+		preempting_add_stopping(&tree->round, claim->preempted_for, &worker->place,
+		    -task->class->round.place.placing.need.slots);
 	if (claim->phase == CLAIM_HELD)
 		task->seen_ms = tree->now_ms; /* if the task is requeued, its waiting time starts now */
 	if (claim->phase == CLAIM_FROZEN)

@@ -31,7 +31,9 @@ struct claim {
 	uint32_t run;
 	uint8_t phase;
 	uint8_t started;
-	uint8_t orders;                   /* pending orders, as a bit set of enum verb */
+	uint8_t orders; /* pending orders, as a bit set of enum verb */
+	/* The line for which this leader has preempted the task, or NULL. The pointer is only compared. */
+	const struct round_line *preempted_for;
 	uint16_t range_size, range_index; /* as in struct node */
 	bool job_failed;                  /* as in struct node */
 	bool seen;                        /* present in the listing that is being processed */
