@@ -144,6 +144,7 @@ class Cleanup(unittest.TestCase):
             store = cluster.store("s3", wait=False)
             self.assertEqual(store.process.wait(120), 78)
             self.assertIn("use an empty directory", store.log())
+            self.assertIn('"Storage of another cluster" in zkq-store(8)', store.log())
             self.assertIsNone(cluster.record(stories.ROOT + "/store"))
 
     @ages_files
