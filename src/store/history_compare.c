@@ -18,12 +18,16 @@
 #include "store/handshake.h"
 #include "store/inventory.h"
 
+#define DURABLE_AFTER_S 60 /* by then the writer or the kernel has synced a new file */
+
 /* What the backend has. It is static because the thread may outlive a cancelled call. */
 static struct {
 	char space[STORE_SPACE_SIZE];
 	size_t prefix_len; /* of the directory that is being listed */
 	struct inventory inventory;
-	int64_t number; /* of the last comparison; 0 = none */
+	int64_t durable_before_s;
+	struct inventory durable; /* only the files that were written before that time */
+	int64_t number;           /* of the last comparison; 0 = none */
 } found;
 
 /* ---- on the thread for the backend ---- */
@@ -42,9 +46,12 @@ count_file(void *context, const char *name, const struct object_info *info)
 {
 	struct history_file file;
 
-	(void)context, (void)info;
-	if (history_parse_name(name + found.prefix_len, &file))
-		inventory_add_file(&found.inventory, file.day);
+	(void)context;
+	if (!history_parse_name(name + found.prefix_len, &file))
+		return;
+	inventory_add_file(&found.inventory, file.day);
+	if (info->modified_s < found.durable_before_s)
+		inventory_add_file(&found.durable, file.day);
 }
 
 static int64_t
@@ -64,6 +71,7 @@ static enum backend_status
 examine_backend(void)
 {
 	memset(found.inventory.files, 0, sizeof found.inventory.files);
+	found.durable = found.inventory;
 	found.number = 0;
 	const enum backend_status status = list_directory(HISTORY_DIRECTORY, count_file);
 
@@ -102,12 +110,22 @@ struct comparison {
 	int64_t now_ms; /* on the servers' clock */
 	int64_t number; /* of the last comparison */
 	int64_t mark;
+	int32_t first_kept_day; /* the files of earlier days may have expired */
 	struct inventory expected;
 
 	/* The outcome: */
 	int64_t missing_files;
-	bool overlaps_pass; /* the listing may have files that a pass has not published yet */
+	bool overlaps_pass; /* the listing may have files that a pass has not synced yet */
 };
+
+/* A restored tree has forgotten the latest expiry, so this notes it again. That also drops the numbers of its days. */
+static void
+note_expired_files(const struct comparison *comparison, json_t *record)
+{
+	for (int32_t day = comparison->expected.first_day; day < comparison->first_kept_day; day++)
+		if (inventory_count(&found.inventory, day) < inventory_count(&comparison->expected, day))
+			put_time(record, "history_since", (day + 1) * HISTORY_DAY_MS - 1);
+}
 
 /* Notes the days that lack files in the record, and lowers their numbers. Returns how many files are missing. */
 static int64_t
@@ -123,7 +141,7 @@ note_missing_files(const struct comparison *comparison, json_t *record)
 		const uint32_t present = inventory_count(&found.inventory, day);
 		const bool is_today = day == history_day_of(comparison->now_ms);
 
-		if (present >= expected) {
+		if (present >= expected || day < comparison->first_kept_day) {
 			from_ms = 0;
 			continue;
 		}
@@ -142,10 +160,10 @@ apply_outcome(struct comparison *comparison, json_t *record)
 {
 	const bool is_restored = found.number > comparison->number;
 
+	note_expired_files(comparison, record);
 	comparison->missing_files = note_missing_files(comparison, record);
-	/* Adopting the files of a running pass could hide the loss of as many older ones. */
-	if (!comparison->overlaps_pass)
-		inventory_raise(record, &found.inventory);
+	/* A power failure can undo the latest file of a running pass, which would then count as lost. */
+	inventory_raise(record, comparison->overlaps_pass ? &found.durable : &found.inventory);
 	/* The restored copy was made after the last comparison that it knows. */
 	if (is_restored) {
 		handshake_add_loss(record, get_time(record, "compared_at"), comparison->now_ms);
@@ -226,16 +244,19 @@ history_compare(struct zkq_call *call, const char *space, const char *backend_id
 	if (error != ZKQ_OK || !handshake_is_of_space(handshake, space))
 		return error;
 	json_auto_t *record = store_record_parse(handshake.store);
+	const int64_t keep_ms = MAX(settings->record.queue.keep_history.ms, settings->record.queue.retain_age_ms);
 
 	if (!has_string(record, "archived_to", backend_id))
 		return ZKQ_EBUSY; /* the first pass is about to begin */
 	comparison.now_ms = handshake.store->stat.mtime_ms;
 	comparison.number = get_count(record, "compared");
 	comparison.mark = handshake_find_mark(handshake, backend_id);
+	comparison.first_kept_day = history_day_of(comparison.now_ms - keep_ms);
 	inventory_read(record, &comparison.expected);
 
 	snprintf(found.space, sizeof found.space, "%s", space);
 	found.inventory = comparison.expected; /* for the same days */
+	found.durable_before_s = comparison.now_ms / 1000 - DURABLE_AFTER_S;
 	error = run(call, examine_backend);
 	if (error == ZKQ_OK)
 		error = publish_outcome(&comparison);
@@ -243,6 +264,5 @@ history_compare(struct zkq_call *call, const char *space, const char *backend_id
 		return error;
 	log_outcome(&comparison);
 	found.number = MAX(comparison.number, found.number) + 1;
-	error = run(call, write_number);
-	return error == ZKQ_OK && comparison.overlaps_pass ? ZKQ_EBUSY : error;
+	return run(call, write_number);
 }
