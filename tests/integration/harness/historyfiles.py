@@ -42,6 +42,19 @@ def run_pass(cluster, queue="default"):
     cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
 
 
+def remove_results(cluster, only=""):
+    """Does what retention would do, after the store has recorded the results. only is the token of a job."""
+    run_pass(cluster)
+    done = cluster.root + "/queues/default/done/"
+    cluster.client.set(done[:-1], b'{"v":1,"removed":[]}')
+    for segment in cluster.children(done[:-1]):
+        for _ in range(2):
+            cluster.client.set(done + segment, cluster.client.get(done + segment)[0] or b"")
+        for name in cluster.children(done + segment):
+            if only in name:
+                cluster.client.delete("%s%s/%s" % (done, segment, name))
+
+
 def record(cluster, queue="default"):
     """Returns the store's record of a queue."""
     return cluster.record("%s/queues/%s/storekeys" % (cluster.root, queue)) or {}

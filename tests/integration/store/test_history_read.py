@@ -147,18 +147,6 @@ class RealRecords(Case):
         self.jobs += [first, self.partial]
         return [self.partial + member for member in ("/probe", "/load", "/part[2]")]
 
-    def remove_results(self, only=""):
-        """Does what retention would do, after the store has recorded the results. only is the token of a job."""
-        historyfiles.run_pass(self.cluster)
-        done = self.cluster.root + "/queues/default/done/"
-        self.cluster.client.set(done[:-1], b'{"v":1,"removed":[]}')
-        for segment in self.cluster.children(done[:-1]):
-            for _ in range(2):
-                self.cluster.client.set(done + segment, self.cluster.client.get(done + segment)[0] or b"")
-            for name in self.cluster.children(done + segment):
-                if only in name:
-                    self.cluster.client.delete("%s%s/%s" % (done, segment, name))
-
     def connect(self):
         """Returns a handle for ZooKeeper, and one for a URL."""
         web = Web(self.cluster, "--allow-actions")
@@ -193,7 +181,7 @@ class RealRecords(Case):
         texts, handles = self.run_work(), self.connect()
         self.dispatcher.terminate()
         before = self.read_all(handles, texts)
-        self.remove_results()
+        historyfiles.remove_results(self.cluster)
         self.assertFalse(self.cluster.ended())
         for key, reply in self.read_all(handles, texts).items():
             with self.subTest(key):
@@ -212,7 +200,7 @@ class RealRecords(Case):
         self.zkq("wait", first, code=1)
         second = self.zkq("retry", first).stdout.strip()
         self.zkq("wait", second, code=1)
-        self.remove_results(only=first.split(".")[-1])
+        historyfiles.remove_results(self.cluster, only=first.split(".")[-1])
         files = {name: self.cluster.objects.read(name) for name in self.cluster.objects.names() if "/history/" in name}
         for name, data in files.items():
             self.cluster.objects.write(name, data[:-4])
