@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The records of the history, and the names of its files. */
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/json_numbers.h"
 #include "core/util/alloc.h"
 #include "lib/history/file.h"
 
@@ -65,7 +67,15 @@ START_TEST(records)
 		    "'state':'failed','task_excerpt':{'cpus':0.5,'lineage':{'try':2}}}" },
 		{ HEAD
 		    "'state':'failed','job':{'size':1,'data':{'stages':[{'numbers':'1','offset':1.7976931348623157e308}]}}}",
-		    "'state':'failed','job':{'size':1,'data':{}}}" },
+		    "'state':'failed','job':{'size':1,'data':{'outline':[{'numbers':'1','task':{}}]}}}" },
+		/* A row has one element of "kept", with no more members than the row. */
+		{ HEAD "'state':'failed','job':{'size':1},'task':{'lineage':{'kept':[{'numbers':'1'}]}}}",
+		    "'state':'failed','job':{'size':1},'task_excerpt':{}}" },
+		{ HEAD "'state':'failed','job':{'size':1,'data':{}},'task':{'lineage':{"
+		       "'digests':[{'numbers':'1'},{'numbers':'2-3'}],"
+		       "'kept':[{'numbers':'2','given_up':{'numbers':'2,4,6','by':'u'}},{'numbers':'3'}]}}}",
+		    "'state':'failed','job':{'size':1,'data':{}},'task_excerpt':{'lineage':{"
+		    "'digests':[{'numbers':'1'},{'numbers':'2-3'}],'kept':[{'numbers':'2','given_up':{'by':'u'}}]}}}" },
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -120,6 +130,42 @@ START_TEST(large_parts_are_left_out)
 }
 END_TEST
 
+#define END_OF_LINEAGE "}},'job':{'size':1,'data':{"
+
+START_TEST(many_stages_make_no_room_for_junk)
+{
+	/* The text before and after a long string. Each begins within the lineage. */
+	static const char *const places[][2] = {
+		{ "'first_try':", END_OF_LINEAGE },
+		{ "'try':[", "]" END_OF_LINEAGE },
+		{ "'kept':", END_OF_LINEAGE },
+		{ "'kept':[{'numbers':", "}]" END_OF_LINEAGE },
+		{ "'kept':[{'numbers':'1','junk':", "}]" END_OF_LINEAGE },
+		{ "'kept':[{'numbers':'1','stage':", "}]" END_OF_LINEAGE },
+		{ "'kept':[{'numbers':'1','given_up':{'names':", "}}]" END_OF_LINEAGE },
+		{ "'try':2" END_OF_LINEAGE "'outline':[{'numbers':", "}]" },
+		{ "'try':2" END_OF_LINEAGE "'outline':[{'numbers':'2','offset':", "}]" },
+		{ "'try':2" END_OF_LINEAGE "'outline':[{'numbers':'2','task':{'needs':", "}}]" },
+		{ "'try':2" END_OF_LINEAGE "'stages':[{'numbers':'2','task':{'description':", "}}]" },
+	};
+	char rows[LINEAGE_ROWS_MAX * sizeof ",{'numbers':'500'}"];
+	size_t len = 0;
+
+	for (int i = 1; i <= LINEAGE_ROWS_MAX; i++)
+		len += (size_t)snprintf(rows + len, sizeof rows - len, "%s{'numbers':'%d'}", len ? "," : "", i);
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+		/* The junk is a number with leading zeros, which is also a well-formed list of members. */
+		char *result = xasprintf(HEAD "'state':'failed','task':{'lineage':{'digests':[%s],%s'%01000d'%s}}}",
+		    rows, places[i][0], 1, places[i][1]);
+		struct history_line line;
+
+		ck_assert_msg(make_record(result, &line) && line.len > len && line.len < len + 300, "%s", places[i][0]);
+		free(line.text);
+		free(result);
+	}
+}
+END_TEST
+
 START_TEST(hash_covers_the_omitted_definition)
 {
 	struct history_line one, other;
@@ -161,6 +207,7 @@ main(void)
 
 	tcase_add_test(tcase, records);
 	tcase_add_test(tcase, large_parts_are_left_out);
+	tcase_add_test(tcase, many_stages_make_no_room_for_junk);
 	tcase_add_test(tcase, hash_covers_the_omitted_definition);
 	tcase_add_test(tcase, file_names);
 	suite_add_tcase(suite, tcase);

@@ -34,10 +34,6 @@
 #define MEMBER_FIELDS "label index item item_base64 needs needs_any final on removed_workers"
 #define RETURN_FIELDS "return script_returns"
 #define REQUEST_FIELDS "cpus mem gpus resources"
-#define LINEAGE_FIELDS "try kept_members kept first_try ignore_follows"
-#define LINEAGE_ROW_FIELDS "stage labeled numbers offset" /* but not the digests */
-#define STAGE_FIELDS "numbers expand offset"
-#define STAGE_TASK_FIELDS "label name description needs needs_any final on retries priority"
 
 /*
  * Limits in bytes for what a record takes from a definition. Records count towards no quota, and the definition of an
@@ -45,9 +41,79 @@
  */
 #define EXCERPT_MAX (16 * 1024)  /* without the lineage; it holds the longest item and 64 long return patterns */
 #define SHORT_PART_MAX 2048      /* more than any valid name, submitter, schedule or list of resources */
-#define LINEAGE_ROW_MAX 2048     /* for each stage of a job: its name twice, two users and two shortened lists */
-#define LINEAGE_MEMBER_MAX 48    /* for each member of a job: its number in six lists */
 #define OUTLINE_MAX (256 * 1024) /* the most that job_compile() stores of the stages */
+#define SCALAR_MAX 32            /* a number, a boolean or a time */
+#define TEXT_MAX 512             /* the longest description of a task */
+#define SHORT_LIST_MAX 256       /* a list of members that has been shortened for messages */
+#define RANGE_MAX (sizeof "9999999-9999999:9999999") /* with its comma; only leading zeros make a range longer */
+
+/*
+ * A field of a lineage or a stage that a record keeps. These parts of a genuine job can be almost as large as a znode,
+ * so each value has its own limit. An array of fields ends with a NULL name.
+ */
+struct kept_field {
+	const char *name;
+	size_t max_bytes;
+	bool may_list_members; /* a valid list of member numbers can exceed max_bytes */
+};
+
+static const struct kept_field lineage_fields[] = {
+	{ "try", .max_bytes = SCALAR_MAX },
+	{ "kept_members", .max_bytes = SCALAR_MAX },
+	{ "first_try", .max_bytes = ID_MAX },
+	{ "ignore_follows", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
+
+/* A row of "digests", without the digests. A stage that has no name is named by its numbers. */
+static const struct kept_field row_fields[] = {
+	{ "stage", .max_bytes = TASK_NAME_MAX, .may_list_members = true },
+	{ "labeled", .max_bytes = SCALAR_MAX },
+	{ "numbers", .may_list_members = true },
+	{ "offset", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
+
+/* An element of "kept". */
+static const struct kept_field kept_result_fields[] = {
+	{ "stage", .max_bytes = TASK_NAME_MAX, .may_list_members = true },
+	{ "members", .max_bytes = SCALAR_MAX },
+	{ "indexes", .max_bytes = SHORT_LIST_MAX },
+	{ "items", .max_bytes = SCALAR_MAX },
+	{ "by", .max_bytes = REMARK_MAX },
+	{ "at", .max_bytes = SCALAR_MAX },
+	{ "numbers", .may_list_members = true },
+	{ "only_given_up", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
+
+static const struct kept_field given_up_fields[] = {
+	{ "numbers", .may_list_members = true },
+	{ "names", .max_bytes = SHORT_LIST_MAX },
+	{ "by", .max_bytes = REMARK_MAX },
+	{ "at", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
+
+static const struct kept_field stage_fields[] = {
+	{ "numbers", .may_list_members = true },
+	{ "expand", .max_bytes = SCALAR_MAX },
+	{ "offset", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
+
+static const struct kept_field stage_task_fields[] = {
+	{ "label", .max_bytes = TASK_NAME_MAX },
+	{ "name", .max_bytes = TASK_NAME_MAX },
+	{ "description", .max_bytes = TEXT_MAX },
+	{ "needs", .may_list_members = true },
+	{ "needs_any", .may_list_members = true },
+	{ "final", .max_bytes = SCALAR_MAX },
+	{ "on", .max_bytes = WORKER_NAME_MAX },
+	{ "retries", .max_bytes = SCALAR_MAX },
+	{ "priority", .max_bytes = SCALAR_MAX },
+	{ 0 },
+};
 
 void
 history_hash(const char *data, size_t len, char hash[HISTORY_HASH_SIZE])
@@ -97,45 +163,85 @@ drop_if_larger(json_t *object, const char *key, size_t max_bytes)
 		json_object_del(object, key);
 }
 
-/* Returns the bytes of all lists of member numbers in a value. */
-static size_t
-measure_number_lists(json_t *value)
+static bool
+is_member_list(const char *text, uint32_t max_members)
 {
-	size_t bytes = 0;
-	const char *key;
-	json_t *member;
+	const uint32_t count = numbers_count(text);
+	struct number_range range;
 
-	if (json_is_string(value))
-		return numbers_count(json_string_value(value)) > 0 ? json_string_length(value) : 0;
-	EACH_ITEM (element, value)
-		bytes += measure_number_lists(element);
-	json_object_foreach (value, key, member)
-		bytes += measure_number_lists(member);
-	return bytes;
+	for (const char *start = text; numbers_read(&text, &range); start = text)
+		if ((size_t)(text - start) > RANGE_MAX)
+			return false;
+	return count > 0 && count <= max_members;
 }
 
-/* A genuine lineage can be almost as large as a znode, so the limit depends on the table of the job's stages. */
-static size_t
-find_lineage_limit(json_t *lineage, const json_t *table)
+static bool
+is_valid_value(json_t *value, const struct kept_field *field, uint32_t max_members)
 {
-	const size_t list_bytes = measure_number_lists(lineage);
-	size_t members = 0;
+	if (!json_is_string(value))
+		return measure(value) <= SCALAR_MAX;
+	if (field->may_list_members && is_member_list(json_string_value(value), max_members))
+		return true;
+	/* Escaping doubles a quotation mark, but a control character takes six bytes. */
+	return json_string_length(value) <= field->max_bytes && measure(value) <= 2 * field->max_bytes + strlen("\"\"");
+}
 
-	EACH_ITEM (row, table)
-		members += numbers_count(get_string(row, "numbers"));
-	return SHORT_PART_MAX + json_array_size(table) * LINEAGE_ROW_MAX +
-	    MIN(list_bytes, members * LINEAGE_MEMBER_MAX);
+/* Returns a new object with those of the fields that are valid. A list can have up to max_members numbers. */
+static json_t *
+copy_valid_fields(const json_t *object, const struct kept_field *fields, uint32_t max_members)
+{
+	json_t *copy = json_object();
+
+	for (const struct kept_field *field = fields; field->name; field++) {
+		json_t *value = json_object_get(object, field->name);
+
+		if (value && is_valid_value(value, field, max_members))
+			put_value(copy, field->name, json_incref(value));
+	}
+	return copy;
+}
+
+/* Returns the first of the "numbers" of an object, or UINT32_MAX if there is none. object may be NULL. */
+static uint32_t
+read_first_number(const json_t *object)
+{
+	const char *numbers = get_string_or(object, "numbers", "");
+	struct number_range range;
+
+	return numbers_read(&numbers, &range) ? range.first : UINT32_MAX;
+}
+
+static json_t *
+copy_kept_results(const json_t *element, uint32_t max_members)
+{
+	const json_t *given_up = json_object_get(element, "given_up");
+	json_t *copy = copy_valid_fields(element, kept_result_fields, max_members);
+
+	if (given_up)
+		put_value(copy, "given_up", copy_valid_fields(given_up, given_up_fields, max_members));
+	return copy;
 }
 
 static void
 add_lineage(json_t *excerpt, const json_t *definition, bool is_job)
 {
+	const json_t *whole = json_object_get(definition, "lineage");
 	const json_t *table = is_job ? member_table_of(definition) : NULL;
-	json_auto_t *lineage = copy_members(json_object(), json_object_get(definition, "lineage"), LINEAGE_FIELDS);
+	json_auto_t *lineage = copy_valid_fields(whole, lineage_fields, 0);
+	size_t kept_count = 0;
 
-	EACH_ITEM (row, table)
-		add_value(ensure_array(lineage, "digests"), copy_members(json_object(), row, LINEAGE_ROW_FIELDS));
-	if (json_object_size(lineage) > 0 && measure(lineage) <= find_lineage_limit(lineage, table))
+	EACH_ITEM (row, table) {
+		const uint32_t members = numbers_count(get_string(row, "numbers"));
+		const json_t *kept = get_element(whole, "kept", kept_count);
+
+		add_value(ensure_array(lineage, "digests"), copy_valid_fields(row, row_fields, members));
+		/* "kept" has at most one element for each row, in the same order. */
+		if (read_first_number(kept) < read_first_number(json_array_get(table, row_index + 1))) {
+			add_value(ensure_array(lineage, "kept"), copy_kept_results(kept, members));
+			kept_count++;
+		}
+	}
+	if (json_object_size(lineage) > 0)
 		put_value(excerpt, "lineage", json_incref(lineage));
 }
 
@@ -171,17 +277,27 @@ make_excerpt(const json_t *definition, bool is_job)
 	return excerpt;
 }
 
-static json_t *
-make_outline(const json_t *stages)
+/* Replaces the outline in the data of a job. A job that has none is displayed by its stages. */
+static void
+replace_outline(json_t *data)
 {
-	json_t *outline = json_array();
+	const json_t *stages = json_object_get(data, "outline");
+	json_auto_t *outline = json_array();
 
+	if (!json_is_array(stages))
+		stages = json_object_get(data, "stages");
 	EACH_ITEM (stage, stages) {
-		json_t *copy = add_value(outline, copy_members(json_object(), stage, STAGE_FIELDS));
+		json_t *copy = add_value(outline, copy_valid_fields(stage, stage_fields, JOB_SIZE_MAX));
+		const uint32_t max_needed =
+		    read_first_number(stage); /* a stage needs only members with lower numbers */
 
-		put_value(copy, "task", copy_members(json_object(), json_object_get(stage, "task"), STAGE_TASK_FIELDS));
+		put_value(copy, "task",
+		    copy_valid_fields(json_object_get(stage, "task"), stage_task_fields, max_needed));
 	}
-	return outline;
+	if (json_is_array(stages) && member_rows_ok(outline) && measure(outline) <= OUTLINE_MAX)
+		put_value(data, "outline", json_incref(outline));
+	else
+		json_object_del(data, "outline");
 }
 
 static void
@@ -200,15 +316,8 @@ remove_definition(json_t *result)
 	if (!json_is_object(data))
 		return;
 
-	/* A job that has no outline is displayed by its stages. */
-	const json_t *stages = json_object_get(data, "outline");
-
-	if (!json_is_array(stages))
-		stages = json_object_get(data, "stages");
-	if (json_is_array(stages))
-		put_value(data, "outline", make_outline(stages));
+	replace_outline(data);
 	delete_members(data, "shared stages sig");
-	drop_if_larger(data, "outline", OUTLINE_MAX);
 	drop_if_larger(data, "retry_of", SHORT_PART_MAX);
 }
 

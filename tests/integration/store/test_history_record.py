@@ -23,6 +23,8 @@ class Record(unittest.TestCase):
             historyfiles.run_pass(cluster)
             records = historyfiles.lines(cluster.objects)
             self.assertEqual(len(records), len(tasks))
+            lineages = [cluster.result(one["id"]).get("task", {}).get("lineage") for one in records]
+            self.assertIn({"kept": long}, lineages, "unlike libzkq, the inbox does not drop it")
             self.assertEqual([key for one in records for key in one if len(json.dumps(one[key])) > 4096], [])
 
     @stories.slow
