@@ -116,8 +116,8 @@ def count_operations_in_flight():
         counter = OperationCounter((host, int(port)))
         counter.delay(0.01, "up")
         arena.environment["ZKQ_ZK"] = counter.endpoint
-        arena.dispatcher("d1")
-        arena.worker("w1")
+        arena.dispatcher("d1", hosts=counter.endpoint)
+        arena.worker("w1", hosts=counter.endpoint)
         arena.ready(1)
         arena.configure(retain_count=1000)
         arena.load("tasks", 50000, *BATCHES, NOOP, 0)
