@@ -65,8 +65,8 @@ START_TEST(records)
 		    "'state':'failed','task_excerpt':{'name':'n'}}" },
 		{ HEAD "'state':'failed','task':{'cpus':0.5,'needs':[-1.7976931348623157e308],'lineage':{'try':2}}}",
 		    "'state':'failed','task_excerpt':{'cpus':0.5,'lineage':{'try':2}}}" },
-		{ HEAD
-		    "'state':'failed','job':{'size':1,'data':{'stages':[{'numbers':'1','offset':1.7976931348623157e308}]}}}",
+		{ HEAD "'state':'failed','job':{'size':1,"
+		       "'data':{'stages':[{'numbers':'1','offset':1.7976931348623157e308}]}}}",
 		    "'state':'failed','job':{'size':1,'data':{'outline':[{'numbers':'1','task':{}}]}}}" },
 		/* A row has one element of "kept", with no more members than the row. */
 		{ HEAD "'state':'failed','job':{'size':1},'task':{'lineage':{'kept':[{'numbers':'1'}]}}}",

@@ -170,7 +170,9 @@ foresee_worker(const struct forecast *forecast, struct worker *worker, struct fu
 
 	future->worker = worker;
 	future->place = worker->place;
-	/* A transaction in flight closes a worker only for a moment. The room of one that refuses tasks does not count. */
+	/*
+	 * A transaction in flight closes a worker only for a moment. The room of one that refuses tasks does not count.
+	 */
 	future->place.closed = worker->gone || !worker->reported || worker->not_before_ms > forecast->d->now_ms;
 	future->victims = allocate_claims(forecast->arena, worker);
 	future->preemptible = allocate_claims(forecast->arena, worker);

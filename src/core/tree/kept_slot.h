@@ -3,8 +3,8 @@
  * kept_slot.h: keeps the capacity of an ended task for its successor, such as the next stage of its pipeline.
  *
  * The leader learns that a task has ended one or two round trips before it knows whether the successor may start. A
- * waiting task of lower priority, or of a queue with a larger share, would take the slot in between. The successor would
- * then wait for another task to end. The slots and resources of the ended task therefore count as taken until its
+ * waiting task of lower priority, or of a queue with a larger share, would take the slot in between. The successor
+ * would then wait for another task to end. The slots and resources of the ended task therefore count as taken until its
  * successors have been evaluated. The priorities and shares then decide who gets them.
  *
  * Nothing is stored in ZooKeeper, so an observer or a new leader keeps no slots.
