@@ -74,6 +74,12 @@ struct submit_task {
 	 * Requires a key.
 	 */
 	struct task_id replaces;
+	/*
+	 * A second, derived idempotency key, which the same transaction creates; NULL = none. If it exists, the task is
+	 * refused. See "Stored jobs" in PROTOCOL.md.
+	 */
+	const char *guard_key;
+	uint64_t guard_hash; /* hash of guard_key */
 	struct job_step job;
 };
 

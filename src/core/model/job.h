@@ -55,6 +55,8 @@ struct job_plan {
 	bool passes_files;                     /* members receive the files of other members */
 	int64_t kept_members;                  /* of earlier tries and ended sources, which need room again */
 	struct task_id replaces;               /* as in struct submit_task */
+	const char *guard_key;                 /* likewise */
+	uint64_t guard_hash;                   /* likewise */
 	uint64_t fingerprint;                  /* as in struct rec_key */
 	bool key_is_derived;                   /* likewise */
 };

@@ -16,6 +16,8 @@
 #define OP_BYTES 640
 /* Retry delay while the leader is deleting the class of a task, which takes it a few requests. */
 #define CLASS_RETRY_MS 200
+/* Tells the creation of the guard key from that of the idempotency key in a refusal (struct op_name). */
+#define GUARD_ITEM 0
 
 void
 group_set_state(struct submitter *s, struct group *group, enum group_state state)
@@ -82,7 +84,7 @@ has_class(const struct group *group, uint64_t hash)
 static bool
 needs_own_transaction(const struct item *item)
 {
-	return item->key || item->job.kind;
+	return item->key || item->guard_key || item->job.kind;
 }
 
 static size_t
@@ -244,6 +246,20 @@ add_key(struct plan *plan, struct zk_request *multi, const struct group *group, 
 		add_create(plan, multi, node_label(&item->replaces, LABEL_RETRIED), 0, &record);
 }
 
+/* This comes after the idempotency key, so that the repetition of a stored task finds that key first. */
+static void
+add_guard_key(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
+{
+	struct record record = { .kind = REC_KEY,
+		.key = { .seg = group->seg, .key = item->guard_key, .derived = true } };
+
+	assert(group->item_count == 1 && item->guard_key);
+	memcpy(record.key.token, item->token, sizeof record.key.token);
+	multi->item = GUARD_ITEM;
+	add_create(plan, multi, node_of_hash(NODE_KEY, group->queue->name, item->guard_hash), 0, &record);
+	multi->item = -1;
+}
+
 static void
 add_batch(struct plan *plan, struct zk_request *multi, const struct group *group, const struct batch *batch)
 {
@@ -361,6 +377,8 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 	multi->item = -1;
 	if (first->key)
 		add_key(plan, multi, group, first);
+	if (first->guard_key)
+		add_guard_key(plan, multi, group, first);
 	if (first->job.kind) {
 		add_job_step(plan, multi, group, first);
 		return;
@@ -542,6 +560,12 @@ handle_class_deleted(struct submitter *s, struct group *group, const struct core
 	s->pause_until_ms = event->now_ms + CLASS_RETRY_MS;
 }
 
+static bool
+is_guard_refused(const struct zk_reply *reply, enum rc rc)
+{
+	return reply_refused(reply, OP_CREATE, NODE_KEY, rc) && reply->refused.item == GUARD_ITEM;
+}
+
 static void
 on_submit_refused(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
@@ -560,6 +584,12 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 		handle_class_deleted(s, group, event, plan);
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_NONODE)) {
 		check_class_room(s, group, reply->refused.item, plan);
+	} else if (is_guard_refused(reply, RC_NODEEXISTS)) {
+		group_refuse(s, group, REFUSED_OTHER,
+		    "another request has just started the same work; wait for it to end", plan);
+	} else if (is_guard_refused(reply, RC_NONODE)) {
+		create_parent(s, group, node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->guard_hash),
+		    plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NODEEXISTS)) {
 		read_key(s, group, node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE)) {

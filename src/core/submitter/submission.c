@@ -36,6 +36,8 @@ submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char
 		task.fingerprint = plan->fingerprint;
 		task.key_is_derived = plan->key_is_derived;
 		task.replaces = plan->replaces;
+		task.guard_key = plan->guard_key;
+		task.guard_hash = plan->guard_hash;
 	}
 	return task;
 }
@@ -45,7 +47,7 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 {
 	item->owner = owner;
 	item->index = (int)(item - owner->items);
-	item->batch = batch && !task->key && !task->job.kind;
+	item->batch = batch && !task->key && !task->guard_key && !task->job.kind;
 	item->job = task->job;
 	item->replaces = task->replaces;
 	if (task->job.kind == JOB_PART)
@@ -57,11 +59,13 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 	item->class_hash = task->class_hash;
 	item->key_hash = task->key_hash;
 	item->idempotency_hash = task->idempotency_hash;
+	item->guard_hash = task->guard_hash;
 	item->fingerprint = task->fingerprint;
 	item->key_is_derived = task->key_is_derived;
 	item->text = arena_copy(&owner->arena, task->text, task->len);
 	item->class_text = arena_string(&owner->arena, task->class_text);
 	item->key = arena_string(&owner->arena, task->key);
+	item->guard_key = arena_string(&owner->arena, task->guard_key);
 	item->conditions = arena_alloc(&owner->arena, ((size_t)task->condition_count + 1) * sizeof *item->conditions);
 	for (int i = 0; i < task->condition_count; i++) {
 		item->conditions[i] = task->conditions[i];

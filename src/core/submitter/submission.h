@@ -17,8 +17,8 @@ struct item {
 	const char *text;
 	size_t len;
 	int priority;
-	uint64_t class_hash, key_hash, idempotency_hash, fingerprint;
-	const char *class_text, *key;
+	uint64_t class_hash, key_hash, idempotency_hash, guard_hash, fingerprint;
+	const char *class_text, *key, *guard_key;
 	bool key_is_derived;
 	struct condition *conditions;
 	int condition_count;
