@@ -113,6 +113,7 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 		    schedule->runs > 1 && !schedule->separate ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
 		problem.id = schedule->failed_run;
 		problem.whole_schedule = schedule->runs > 1 && schedule->separate;
+		problem.of_stored_job = schedule->is_stored_job;
 		if (problem.code == PROBLEM_ALWAYS_FAILS)
 			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
 		problem.effect = join_clauses(list->arena, problem.effect, schedule->times);

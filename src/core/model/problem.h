@@ -93,6 +93,7 @@ struct problem {
 	/* For failures: */
 	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
 	bool whole_schedule;      /* each open failure of the schedule needs a retry of its own */
+	bool of_stored_job;       /* they are runs of a stored job, so a user has to decide about each */
 	int64_t newest_ms;        /* when the last of them ended */
 	int64_t retried;          /* the tasks that already have a retry */
 	bool invalid, input_lost; /* see failure_facts */
@@ -132,8 +133,10 @@ struct schedule_facts {
 	int64_t since_ms;  /* when that state began; for an active schedule, its last success; 0 = unknown */
 	const char *cause; /* of that state; NULL = unknown */
 	int64_t runs;      /* the open failures, or the runs that the pause has skipped */
-	const char *times; /* the scheduled times of the newest of those failures, as text; NULL = unknown */
-	bool separate;     /* one of them has a date or a variant, so that no regular run ends its failure */
+	const char
+	    *times; /* the scheduled times or the values of the newest of those failures, as text; NULL = unknown */
+	bool is_stored_job;
+	bool separate; /* one of them has a date or a variant, so that no regular run ends its failure */
 	struct task_id failed_run;
 	bool has_live_run;
 	bool overdue;     /* by overdue_deadline_ms() */

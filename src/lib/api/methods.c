@@ -48,6 +48,7 @@
 	X(schedule_resume) \
 	X(schedule_run) \
 	X(schedule_set) \
+	X(schedule_workers) \
 	X(task_attach) \
 	X(store_problems) \
 	X(store_prune) \

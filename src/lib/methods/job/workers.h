@@ -11,6 +11,12 @@
  * task for each suitable worker of the queue, and adds "workers" and "left_out" to call->reply; this blocks. The values
  * in job are not changed, so it may be a shallow copy.
  * Returns ZKQ_OK, ZKQ_EINVAL, ZKQ_ENOENT if no worker is suitable, or an error of tree_snapshot_load().
- * A retry passes its own tasks as "earlier", with the fields "on" and "drain"; no worker is looked up then.
+ * A caller that knows the workers passes a task for each as "earlier", with the field "on" and possibly "drain"; no
+ * worker is looked up then.
  */
 int job_expand_workers(struct zkq_call *call, const char *queue, json_t *job, json_t *earlier);
+/*
+ * Adds "workers" and "left_out" to call->reply for a job with "all_workers", as the method schedule.workers returns
+ * them. Unlike job_expand_workers(), it also succeeds if workers are unavailable, or if there are none. Blocks.
+ */
+int job_list_workers(struct zkq_call *call, const char *queue, const json_t *job);

@@ -11,4 +11,4 @@
  * to old->details. Blocks, and returns as job_submit() does. A job that cannot be retried gives ZKQ_EINVAL or
  * ZKQ_EBUSY, and a message in the error of the call.
  */
-int job_retry(struct retry_set *set, const struct retry_task *old, json_t *job, json_t *reply);
+int job_retry(struct retry_set *set, struct retry_task *old, json_t *job, json_t *reply);

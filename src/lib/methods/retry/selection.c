@@ -175,13 +175,6 @@ follow_chain(struct retry_set *set, struct retry_task **job)
 
 /* ---- runs of schedules ---- */
 
-/* A schedule that has been loaded for this call, in its arena. */
-struct cached_schedule {
-	struct loaded_schedule schedule;
-	struct waiting_tries waiting; /* read only for a follower; its list is not in the arena */
-	UT_hash_handle hh;            /* by "QUEUE/NAME" */
-};
-
 /* For a run that has no stored turn. Scheduled times are whole seconds, and the times of manual runs never are. */
 static struct turn
 derive_turn(const struct retry_task *task)
@@ -225,35 +218,17 @@ is_superseded(const struct rec_cursor *table, const struct retry_task *task, int
 	return !run || !run->open || (run->id && strcmp(run->id, task->name) != 0);
 }
 
-static int
-load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const char *queue, const char *name,
-    struct cached_schedule **found)
-{
-	const char *key = arena_printf(&call->arena, "%s/%s", queue, name);
-	struct cached_schedule *entry;
-	int error = ZKQ_OK;
-
-	HASH_FIND_STR(*cache, key, entry);
-	if (!entry) {
-		entry = arena_alloc(&call->arena, sizeof *entry);
-		HASH_ADD_KEYPTR(hh, *cache, key, strlen(key), entry);
-		error = schedule_load(call, queue, name, &entry->schedule);
-		if (error == ZKQ_OK && entry->schedule.record.follows)
-			error = waiting_tries_read(call, queue, &entry->waiting);
-	}
-	*found = entry;
-	return error;
-}
-
 /*
  * Deselects and answers a try that is superseded, or whose time already has a try that waits for the followed schedule.
  * That schedule's success would release both.
  */
 static void
-check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, const struct cached_schedule *entry)
+check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn,
+    const struct loaded_schedule *schedule)
 {
-	const struct rec_cursor *table = &entry->schedule.table;
-	const struct waiting_try *waiting = waiting_tries_find(&entry->waiting, turn->schedule, turn->at_ms);
+	const struct rec_cursor *table = &schedule->table;
+	const struct waiting_try *waiting =
+	    waiting_tries_find(retry_set_waiting_tries(schedule), turn->schedule, turn->at_ms);
 	/* The waiting try may be the earlier retry of this one, which is reported as such. */
 	const bool is_duplicate = waiting && waiting->turn.wait == TURN_WAIT && !task->retried_as.token[0];
 	struct arena *arena = &set->call->arena;
@@ -262,6 +237,11 @@ check_run(struct retry_set *set, struct retry_task *task, const struct turn *tur
 		if (is_duplicate || is_superseded(table, task, run_table_row_time(table, turn))) {
 			task->selected = false;
 			task->details = json_pack("{sb}", "superseded", true);
+			retry_set_answer(set, task, ZKQ_OK, NULL);
+		} else if (schedule->calendar.times.never && !get_string(set->call->request, "schedule")) {
+			/* Someone may have redone its work in another way, so it must not be retried in passing. */
+			task->selected = false;
+			task->details = json_pack("{ss ss}", "stored_job", turn->schedule, "queue", task->id.queue);
 			retry_set_answer(set, task, ZKQ_OK, NULL);
 		}
 	} else if (is_duplicate) {
@@ -277,28 +257,23 @@ check_run(struct retry_set *set, struct retry_task *task, const struct turn *tur
 static int
 check_runs(struct retry_set *set)
 {
-	struct cached_schedule *cache = NULL;
 	int error = ZKQ_OK;
 
 	EACH_RETRY_TASK (set, task) {
-		struct cached_schedule *entry;
+		const struct loaded_schedule *schedule;
 		struct turn turn;
 
 		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
-		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &entry);
-		if (error == ZKQ_OK && entry->schedule.is_valid)
-			check_run(set, task, &turn, entry);
+		error = retry_set_load_schedule(set, task->id.queue, turn.schedule, &schedule);
+		if (error == ZKQ_OK && schedule->is_valid)
+			check_run(set, task, &turn, schedule);
 		if (error == ZKQ_OK && task->selected && turn.trigger != RUN_MANUAL)
-			error = pairs_check_repetition(set->call, task->id.queue, turn.schedule, &entry->schedule,
-			    &turn.at_ms, 1);
+			error =
+			    pairs_check_repetition(set->call, task->id.queue, turn.schedule, schedule, &turn.at_ms, 1);
 		if (error != ZKQ_OK)
 			break;
 	}
-
-	for (struct cached_schedule *entry = cache; entry; entry = entry->hh.next)
-		free(entry->waiting.list);
-	HASH_CLEAR(hh, cache);
 	return error;
 }
 

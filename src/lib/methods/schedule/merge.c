@@ -38,6 +38,15 @@ merge_definition(struct zkq_call *call, const json_t *stored)
 		given = stored;
 
 	json_auto_t *earlier = json_copy(json_object_get(given, "options"));
+	json_auto_t *variables = json_copy(json_object_get(earlier, "env"));
+
+	/* The defaults of parameters are added again from the declaration, which may be a new one. */
+	EACH_ITEM (parameter, json_object_get(stored, "parameters"))
+		json_object_del(variables, get_string_or(parameter, "name", ""));
+	json_object_del(earlier, "env");
+	if (json_object_size(variables))
+		json_object_set(earlier, "env", variables);
+
 	if (!json_object_get(request, "task") && !json_object_get(request, "job"))
 		copy_members(request, given, "task job local");
 	else if (!json_object_get(request, "job"))

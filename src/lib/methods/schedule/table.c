@@ -11,6 +11,7 @@
 
 #include <string.h>
 
+#include "codec/hash.h"
 #include "core/util/array.h"
 #include "lib/handle/method.h"
 
@@ -179,6 +180,21 @@ list_unfinished(const struct rec_cursor *table, const struct waiting_tries *trie
 
 		if (strcmp(turn->schedule, name) == 0 && (!at_ms || turn->at_ms == at_ms))
 			add_id(ids, &tries->list[i].id);
+	}
+}
+
+int
+find_unused_key(struct zkq_call *call, const char *queue, const char *kind, const char *subject, const char **key)
+{
+	for (int number = 1;; number++) {
+		*key = arena_printf(&call->arena, "%s %d of %s", kind, number, subject);
+
+		const struct zk_reply *znode =
+		    call_exists(call, node_of_hash(NODE_KEY, queue, text_hash(*key, strlen(*key))));
+		const int error = call_await(call);
+
+		if (error != ZKQ_OK || znode->rc != RC_OK)
+			return error;
 	}
 }
 

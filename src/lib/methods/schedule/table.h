@@ -49,6 +49,12 @@ void table_add_unfinished(struct arena *arena, struct rec_cursor *table, const s
 void list_unfinished(const struct rec_cursor *table, const struct waiting_tries *tries, const char *name, int64_t at_ms,
     json_t *ids);
 
+/*
+ * Sets *key to the first idempotency key "KIND N of SUBJECT" that no request has used, in the arena of the call. A
+ * request that reads the tries after this call either sees the try of a concurrent request, or has the same key.
+ */
+int find_unused_key(struct zkq_call *call, const char *queue, const char *kind, const char *subject, const char **key);
+
 /* Returns what a follower with this setting depends on. It points into arena and *schedule, the source. */
 struct followed schedule_as_followed(struct arena *arena, const char *setting, const struct loaded_schedule *schedule,
     const struct waiting_tries *tries);

@@ -148,18 +148,39 @@ include_members(struct dismissal *dismissal, json_t *job)
 
 /* The check keeps a label from outliving its result. */
 static void
+plan_label(struct plan *plan, const struct task_id *id, uint64_t arg)
+{
+	struct zk_request *multi = plan_multi(plan, "dismiss", 0, arg);
+
+	add_check(plan, multi, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), ANY_VERSION);
+	add_create(plan, multi, node_label(id, LABEL_DISMISSED), 0, NULL);
+}
+
+static void
+on_single_dismissal(void *context, const struct zk_reply *reply)
+{
+	const struct labelling *labelling = context;
+
+	if (reply->rc == RC_UNKNOWN)
+		plan_label(labelling->plan, &labelling->id, 0);
+}
+
+int
+dismiss_result(struct zkq_call *call, const struct task_id *id)
+{
+	struct labelling labelling = { &call->plan, *id, LABEL_DISMISSED };
+
+	plan_label(&call->plan, id, 0);
+	return call_read(call, on_single_dismissal, &labelling);
+}
+
+static void
 plan_dismissal(const struct dismissal *dismissal, size_t index)
 {
-	struct plan *plan = &dismissal->call->plan;
 	struct task_id id;
 
-	if (!id_parse(get_string(json_array_get(dismissal->tasks, index), "id"), &id))
-		return;
-
-	struct zk_request *multi = plan_multi(plan, "dismiss", 0, index);
-
-	add_check(plan, multi, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), ANY_VERSION);
-	add_create(plan, multi, node_label(&id, LABEL_DISMISSED), 0, NULL);
+	if (id_parse(get_string(json_array_get(dismissal->tasks, index), "id"), &id))
+		plan_label(&dismissal->call->plan, &id, index);
 }
 
 static void

@@ -17,6 +17,7 @@
 #include <uthash.h>
 
 #include "core/model/error_line.h"
+#include "core/time/cron_expr.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 #include "lib/handle/connect.h"
@@ -305,6 +306,7 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	describe_member(object, &last->id);
 	put_string(object, "name", last->name);
 	put_string(object, "queue", last->id.queue);
+	put_string(object, "schedule", last->schedule);
 	put_string(object, "error_line", last->line);
 	if (last->kind == FAILURE_FINAL)
 		put_string(object, "state", task_state_word(last->task_state));
@@ -462,6 +464,28 @@ name_last_members(struct zkq_call *call, const json_t *groups)
 	}
 }
 
+static void
+on_schedule(void *groups, const struct zk_reply *reply)
+{
+	if (has_record(reply) && strcmp(reply->record.schedule.times, CRON_EXPR_NEVER) == 0)
+		put_stored_job_step(json_array_get(groups, reply->arg), reply->node.queue, reply->node.schedule);
+}
+
+/* Replaces the step of each group whose last failure is the run of a stored job. */
+static int
+propose_stored_jobs(struct zkq_call *call, json_t *groups)
+{
+	EACH_ITEM (group, groups) {
+		const json_t *last = json_object_get(group, "last");
+		const char *name = get_string(last, "schedule");
+
+		if (name && worker_name_ok(name))
+			plan_get(&call->plan, 0, group_index,
+			    node_schedule(NODE_SCHEDULE, get_string(last, "queue"), name), REC_SCHEDULE, false);
+	}
+	return call_read(call, on_schedule, groups);
+}
+
 /* A start time may lie long before all results, so the histograms then begin at about the first failure. */
 static void
 scale_histograms(struct grouping *grouping, struct failure_scan *scan)
@@ -606,6 +630,9 @@ list_failures(struct zkq_call *call, const json_t *request)
 
 	name_last_members(call, json_object_get(call->reply, "groups"));
 	name_last_members(call, json_object_get(call->reply, "retried"));
+	error = propose_stored_jobs(call, json_object_get(call->reply, "groups"));
+	if (error != ZKQ_OK)
+		return error;
 	return read_outputs(call, json_object_get(call->reply, "groups"));
 }
 

@@ -25,6 +25,11 @@ const char *describe_pause(struct arena *arena, const json_t *paused);
 /* Adds the step "zkq cron VERB" for a schedule, with the action schedule.VERB. */
 void put_schedule_step(json_t *row, const char *queue, const char *name, const char *verb);
 /*
+ * Sets the step for the failed runs of a stored job, which is to list them. Someone may have redone the work of a run
+ * in another way, so zkq proposes no retry.
+ */
+void put_stored_job_step(json_t *row, const char *queue, const char *name);
+/*
  * Adds the step that retries count failures, or dismisses them if they are invalid. The command is made from the
  * request, which is taken over, so both select the same tasks.
  */

@@ -15,6 +15,7 @@
 #include "lib/methods/store/input.h"
 #include "lib/methods/view/row.h"
 #include "lib/methods/view/schedules.h"
+#include "lib/reader/get.h"
 
 #define UPCOMING_MAX 10000
 #define HISTORY_MAX 10000
@@ -196,6 +197,27 @@ put_yaml(struct zkq_call *call, json_t *item)
 	return call_check_memory(call);
 }
 
+static void
+on_run(void *context, int index, json_t *task)
+{
+	copy_members(json_array_get(context, (size_t)index), task, "name");
+}
+
+/* Gives each row the name of its run, which has the values. A run whose result has expired gets none. */
+static int
+add_run_names(struct zkq_call *call, const json_t *item)
+{
+	json_auto_t *rows = json_array();
+
+	EACH_ITEM (row, json_object_get(item, "last"))
+		if (get_string(row, "id"))
+			json_array_append(rows, row);
+	EACH_ITEM (row, json_object_get(item, "open_failures"))
+		if (get_string(row, "id"))
+			json_array_append(rows, row);
+	return json_array_size(rows) ? get_tasks_of_rows(call, rows, on_run) : ZKQ_OK;
+}
+
 static int
 run_list(struct zkq_call *call, const json_t *request)
 {
@@ -224,6 +246,8 @@ run_list(struct zkq_call *call, const json_t *request)
 		EACH_ITEM (item, items) {
 			if (error == ZKQ_OK && get_bool(request, "yaml") && !get_string(item, "invalid_reason"))
 				error = put_yaml(call, item);
+			if (error == ZKQ_OK && get_bool(request, "run_names"))
+				error = add_run_names(call, item);
 			call_emit(call, json_incref(item));
 		}
 	} else if (error == ZKQ_OK) {
@@ -245,6 +269,7 @@ const struct method method_schedule_list = {
 		{ "name", PARAM_STRING, .check = check_worker_name },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "run_names", .type = PARAM_BOOLEAN, .console = true },
 		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
 		{ "yaml", .type = PARAM_BOOLEAN },
 		{ 0 },
