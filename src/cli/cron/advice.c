@@ -315,7 +315,9 @@ report_old_runs(const json_t *reply, bool dry_run)
 		return;
 	}
 
-	json_auto_t *commands = advice_list_repeats(reply, ids, "--replace");
+	/* The runs of a stored job may have done a part of their work, so the user has to decide about each. */
+	const bool is_stored_job = cron_is_stored_job(json_object_get(reply, "schedule"));
+	json_auto_t *commands = is_stored_job ? json_array() : advice_list_repeats(reply, ids, "--replace");
 
 	cli_message("%s: %zu unfinished %s the old definition; %s", name, count,
 	    count == 1 ? "run still has" : "runs still have",

@@ -38,7 +38,10 @@ check_catch_up(const char *text)
 }
 
 const struct option_row cron_options[] = {
-	{ .name = "at", .argument = "TIMES", .kind = OPTION_TEXT, .help = "when to run: '30 2 * * *', daily or 02:30" },
+	{ .name = "at",
+	    .argument = "TIMES",
+	    .kind = OPTION_TEXT,
+	    .help = "when to run: '30 2 * * *', daily, 02:30, or never for a stored job" },
 	{ .name = "every",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -165,6 +168,12 @@ cron_request(const char *name)
 	put_string(request, "name", name);
 	put_string(request, "queue", cron_queue);
 	return request;
+}
+
+bool
+cron_is_stored_job(const json_t *schedule)
+{
+	return has_string(schedule, "times", "@never");
 }
 
 int

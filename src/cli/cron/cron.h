@@ -35,6 +35,8 @@ json_t *cron_request(const char *name);
 int cron_add_options(const struct stack *stack, json_t *request);
 /* Adds the task or job, and the options, to such a request. */
 void cron_add_definition(const struct definition *definition, json_t *request);
+/* Returns whether a record, or an item of schedule.list, is that of a job without times. It may be NULL. */
+bool cron_is_stored_job(const json_t *schedule);
 /* Validates cron_queue, or sets it to the default queue. */
 int cron_select_queue(void);
 /* Adds the items of schedule.list for cron_queue to an object, by name. */
