@@ -113,13 +113,13 @@ class RemoteError(Error):
 
 _CODES: dict[type[Error], str] = {
     ConfigError: "Config ForeignTree IO NoInput NoTree OtherFormat SaslRequired",
-    Conflict: "Blocked Busy Changed Contested Deleting Ended Exists InUse KeyReused NotDrained NotEnded NotRunning "
-    "NotWaiting Stopping Superseded",
-    Invalid: "Ambiguous Invalid NoSuchDate Usage",
+    Conflict: "AlreadyRunning Blocked Busy Changed Contested Deleting Ended Exists InUse KeyReused NotDrained NotEnded "
+    "NotRunning NotWaiting Paused Stopping Superseded",
+    Invalid: "Ambiguous Invalid InvalidValue InvalidWorkers NoSuchDate Usage",
     NotAllowed: "Forbidden NotAllowed ReadOnly Unauthorized Untrusted",
     NotFound: "NoQueue NotFound",
     OutcomeUnknown: "OutcomeUnknown",
-    QueueFull: "QueueFull Quota StoreFull",
+    QueueFull: "QueueFull Quota StoreFull TooManyWaiting",
     Timeout: "NoAnswer",
     TooLarge: "NoStore TooLarge",
     Unreachable: "Overloaded StoreDown Unreachable",

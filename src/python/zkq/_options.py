@@ -106,5 +106,8 @@ class ScheduleOptions(JobOptions, total=False):
     catch_up: Any
     start_within: Duration | None
     follows: Any
+    parameters: Mapping[str, Mapping[str, Any]] | None
+    all_workers: bool
+    drained: bool
     items: Iterable[Any]
     array: Iterable[int] | str

@@ -27,6 +27,13 @@ def _parse_scheduled_time(run: Json) -> datetime.datetime:
     return datetime.datetime.fromisoformat(run["scheduled_time"].replace("Z", "+00:00"))
 
 
+def to_parameters(parameters: Any) -> list[Json]:
+    """Return the member "parameters" of schedule.set for a mapping from each name to its fields."""
+    if not isinstance(parameters, Mapping) or not all(isinstance(each, Mapping) for each in parameters.values()):
+        raise TypeError(f"parameters must map names to fields, as in {{'N': {{'default': '1'}}}}: {parameters!r}")
+    return [{**fields, "name": name} for name, fields in parameters.items()]
+
+
 class Schedule:
     """A schedule, as Client.set_schedule(), Client.schedule() and Client.schedules() return it.
 
@@ -71,6 +78,8 @@ class Schedule:
         env: Mapping[str, str] | None = None,
         args: Sequence[Any] = (),
         ignore_follows: bool = False,
+        workers: Sequence[str] | None = None,
+        all_workers: bool = False,
     ) -> Task:
         """Submit the task or job of the schedule now, and return it.
 
@@ -79,13 +88,21 @@ class Schedule:
         Args:
             date: the run to repeat, which the task gets in ZKQ_DATE: a datetime, or a date with exactly one run.
                 Without a time zone, it is in that of the schedule.
-            env: variables for this run; not with date.
+            env: the values of the parameters, or variables if the schedule has no parameters; not with date.
             args: arguments to append to the command; not with date.
             ignore_follows: do not wait for the followed schedule, and cancel the runs for this date that do.
+            workers: for a stored job for all workers: the names of those on which to run it; see workers().
+            all_workers: run such a job on each of its workers instead.
         """
+        if isinstance(workers, (str, bytes)):
+            raise TypeError(f"workers must be a list such as ['node1']: {workers!r}")
         if isinstance(args, (str, bytes)):
             raise TypeError(f"args must be a list such as ['--draft']: {args!r}")
         request: Json = {"env": env, "args": to_item(list(args)) or None}
+        if workers is not None:
+            request["workers"] = list(workers)
+        if all_workers:
+            request["all_workers"] = True
         if date is not None:
             key = "scheduled_time" if isinstance(date, datetime.datetime) else "day"
             request[key] = _to_time(date, await self._read_zone())
@@ -94,6 +111,12 @@ class Schedule:
         if reply.get("replaced"):
             await self._client._call("task.cancel", {"ids": reply["replaced"], "reason": "replaced by a new run"})
         return await self._client.task.aio(reply["id"])
+
+    @operation
+    async def workers(self) -> list[Json]:
+        """Return the workers of a stored job for all workers, each with "name", "available" and perhaps "reason"."""
+        workers: list[Json] = (await self._call("schedule.workers"))["workers"]
+        return workers
 
     @operation
     async def backfill(
