@@ -49,6 +49,7 @@ GUIDE_PAGES = \
 	%D%/zkq-limits.7 \
 	%D%/zkq-pipelines.7 \
 	%D%/zkq-python.7 \
+	%D%/zkq-runbooks.7 \
 	%D%/zkq-schedules.7 \
 	%D%/zkq-security.7 \
 	%D%/zkq-sharing.7 \

@@ -56,13 +56,15 @@ DRAWING, NOTATION, BUILD = (
     "notation, no language",
     "installs or builds; tests/run does so in its own stages",
 )
-SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
+# page: a worker beside node07
+SECOND = {"zkq-runbooks.7": "node08", "zkq-update.1": "node09", "zkq-worker.1": "node08"}
 # The pages whose examples use zkq-web at $URL, with $KEY.
 WEB = {"README.md", "zkq-console.7", "zkq-http.7", "zkq-web.1"}
 CLOSED = WEB | {"zkq-znodes.7"}  # pages whose examples are for a tree with an access key
 WITH_STORE = {"zkq-store.8", "zkq-prune.1", "zkq-history.7"}  # pages whose examples need a store
 STORE_DIRECTORY = "/var/lib/zkq-store"  # in the examples
-OWN_QUEUES = {"zkq-sharing.7": "render,etl,reports"}  # page: the queues that its examples create
+# page: the queues that its examples create
+OWN_QUEUES = {"zkq-runbooks.7": "data", "zkq-sharing.7": "render,etl,reports"}
 # These commands are repeated until their output matches.
 READERS = ("curl ", "zcat ", "zkq status last", "zkq explain ", "zkq queue list")
 ADDAUTH = "addauth digest admin:SECRET"
@@ -105,6 +107,8 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; tasks/test_notify.py has one",
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; tasks/test_notify.py has one",
     ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
+    ("zkq-runbooks.7", "# NAME"): ETC,
+    ("zkq-runbooks.7", "$ sudo grep"): ETC,
     ("zkq-usage.1", "$ zkq usage"): "needs a month of work; tasks/test_usage.py checks the table",
     ("zkq-users.7", ""): "needs systemd and nginx; install/test_packages.py and http_api/test_proxies.py follow it",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
