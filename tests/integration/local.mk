@@ -165,12 +165,16 @@ EXTRA_DIST += \
 	%D%/recovery/test_zookeeper_upgrade.py \
 	%D%/run \
 	%D%/schedules/__init__.py \
+	%D%/schedules/storedjobs.py \
+	%D%/schedules/test_all_workers.py \
 	%D%/schedules/test_commands.py \
 	%D%/schedules/test_debian_cron.py \
 	%D%/schedules/test_failover.py \
 	%D%/schedules/test_files.py \
 	%D%/schedules/test_long_backfills.py \
+	%D%/schedules/test_parameters.py \
 	%D%/schedules/test_runs.py \
+	%D%/schedules/test_stored_jobs.py \
 	%D%/schedules/test_trends.py \
 	%D%/security/__init__.py \
 	%D%/security/securedservers.py \
@@ -233,6 +237,7 @@ EXTRA_DIST += \
 	%D%/versions/test_options.py \
 	%D%/versions/test_placement.py \
 	%D%/versions/test_skip_on.py \
+	%D%/versions/test_stored_jobs.py \
 	%D%/versions/test_tokens.py \
 	%D%/versions/test_trends.py \
 	%D%/versions/test_upgrade.py \

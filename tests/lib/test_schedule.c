@@ -60,7 +60,7 @@ START_TEST(all_workers_has_an_alternative)
 	    invoke("schedule.set",
 		"{'name':'a','times':'@daily','zone':'UTC','job':{'all_workers':true,'tasks':[{'argv':['a']}]}}"),
 	    ZKQ_EINVAL);
-	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(reply, "error"), "message"), "--where=worker==NAME"));
+	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(reply, "error"), "message"), "only a stored job"));
 }
 END_TEST
 

@@ -42,6 +42,7 @@ UNIT_TESTS = \
 	%D%/test_parent \
 	%D%/test_patch \
 	%D%/test_path \
+	%D%/test_pattern \
 	%D%/test_place \
 	%D%/test_plan \
 	%D%/test_policy \

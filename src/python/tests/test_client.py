@@ -500,6 +500,26 @@ def test_schedules(client, name):
         client.schedule(name)
 
 
+def test_stored_job(client, name):
+    parameters = {"ORDER": {"pattern": r"\d+"}, "MODE": {"choices": ["preview", "apply"], "default": "preview"}}
+    job = client.set_schedule(name, "never", "echo $MODE $ORDER", shell=True, parameters=parameters)
+    assert (job.info["times"], [each["name"] for each in job.info["parameters"]]) == ("@never", ["ORDER", "MODE"])
+    assert job.run(env={"ORDER": "17"}).wait().output() == b"preview 17\n"
+    with pytest.raises(zkq.Invalid, match="ORDER is required"):
+        job.run()
+    job.pause()
+    with pytest.raises(zkq.Conflict, match="paused"):
+        job.run(env={"ORDER": "17"})
+    job.resume()
+
+    job = client.set_schedule(name, "never", ["true"], all_workers=True, max_running=1, max_fails=0)
+    assert job.workers() == [{"name": "w1", "available": True}]
+    with pytest.raises(zkq.Invalid, match="name those that you mean"):
+        job.run()
+    assert job.run(workers=["w1"]).wait(check=True).size == job.run(all_workers=True).wait(check=True).size == 1
+    job.remove()
+
+
 def test_any_method(client):
     assert [worker["name"] for worker in client.call("worker.list")["items"]] == ["w1"]
     held, ended = client.submit(["true"], hold=True), client.submit(["true"])

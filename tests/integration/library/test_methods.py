@@ -141,6 +141,12 @@ class Api(unittest.TestCase):
         call("schedule.resume", name="yearly")
         self.assertEqual(len(call("schedule.list", upcoming=2)["items"][0]["upcoming"]), 2)
         call("schedule.remove", name="yearly")
+        job = {"all_workers": True, "tasks": [{"argv": ["true"]}]}
+        call("schedule.set", name="stored", times="@never", zone="UTC", job=job, parameters=[{"name": "N"}])
+        workers = [worker["name"] for worker in call("schedule.workers", name="stored")["workers"]]
+        call("task.wait", ids=[call("schedule.run", name="stored", env={"N": "1"}, workers=workers)["id"]])
+        call("schedule.list", name="stored")
+        call("schedule.remove", name="stored")
 
     def use_cluster(self, call):
         call("queue.create", queue="other")
