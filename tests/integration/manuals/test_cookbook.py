@@ -529,6 +529,10 @@ class Operations(unittest.TestCase):
     def test_slurm(self, site):
         site.workers("node07")
         desk = site.desk
+        site.share("lab")
+        site.save()
+        site.run()
+        self.assertIn("To: ops@example.org", site.until(lambda: site.mails("years"), "the success is reported")[0])
         site.save()
         site.run()
         options, variables, commands = tables_of(site.title)
@@ -630,6 +634,7 @@ SBATCH = {
     "--no-requeue": '"on_lost":"fail"',
     "--signal=B:USR1@60": '"warn_signal":"(SIG)?USR1"',
     "--mail-type=FAIL": r'"notify":\["mailto:ops@example.org"\]',
+    "--mail-type=END": '"on_end":"zkq notify mailto:ops@example.org"',
     "--wrap='date; uptime'": '"shell":"date; uptime"',
     "--wait": "(?m)^exit 3$",
     "--test-only": r'^\{"v":1,"argv":\["true"\]',
