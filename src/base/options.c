@@ -896,6 +896,23 @@ report_bad_argument(const struct options *options, const struct option_row *row,
 	return options_error(options, "option '--%s': '%s': %s", row->name, optarg, text);
 }
 
+/* Reports an option that a script must not give. Its author may have meant the same spelling of another tool. */
+static int
+report_refusal(const struct options *options, const struct option_row *row, int letter, const char *why)
+{
+	const char short_name[] = { (char)letter, '\0' };
+	const char *name = letter < LONG_BASE ? short_name : row->name;
+	const char *hint = options_find_hint(options, name);
+	char advice[WHY_SIZE] = "it must be on the command line";
+
+	if (hint)
+		snprintf(advice, sizeof advice,
+		    "if you meant %s%s of another tool: %s; if not, move it to the command line",
+		    letter < LONG_BASE ? "-" : "--", name, hint);
+	return options_error(options, "option '--%s%s%s' cannot be used in a script (%s); %s", row->name,
+	    optarg ? "=" : "", optarg ? optarg : "", why, advice);
+}
+
 /*
  * Prints an error and returns true if the short form of a text option got a number, and other tools use that letter for
  * a number. A user who types "-n 20" as for tail(1) does not mean --name=20.
@@ -999,9 +1016,7 @@ options_parse(const struct options *options, int argc, char **argv)
 			return report_bad_argument(options, row, result, why);
 		const char *refusal = options->screen ? options->screen(options->screen_context, row, optarg) : NULL;
 		if (refusal)
-			return options_error(options,
-			    "option '--%s%s%s' cannot be used in a script (%s); it must be on the command line",
-			    row->name, optarg ? "=" : "", optarg ? optarg : "", refusal);
+			return report_refusal(options, row, result, refusal);
 		if (options->screen)
 			continue;
 		switch (row->kind) {
