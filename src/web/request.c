@@ -45,7 +45,9 @@ warn_about_slurm(json_t *warnings, const char *name, const char *script)
 		if (directive_classify(line) == LINE_COMMAND)
 			foreign_check_variables(warnings, name, line);
 		else if (has_prefix(line, "#SBATCH"))
-			foreign_warn(warnings, "%s: #SBATCH lines are ignored; use query parameters such as ?cpus=4",
+			foreign_warn(warnings,
+			    "%s: #SBATCH lines are ignored; use query parameters such as ?cpus=4, or convert the "
+			    "script for the zkq command with zkq-from-sbatch; see zkq-cookbook(7)",
 			    name);
 	free(copy);
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "cli/define/job_options.h"
+#include "cli/define/sbatch.h"
 #include "cli/define/task_options.h"
 #include "cli/files/files_unsent.h"
 #include "core/util/alloc.h"
@@ -60,6 +61,7 @@ assembly_load_script(struct assembly *assembly, size_t position)
 	} else {
 		script_read_directives(assembly->script, assembly->directives);
 		job_options_set_limits(assembly->directives);
+		sbatch_warn_if_incomplete(assembly->script->path, assembly->script->data, &assembly->stack);
 	}
 }
 

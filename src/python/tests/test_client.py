@@ -264,6 +264,9 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
     client.graph([{"command": ["cat", "job.sh"]}], **as_data).wait(check=True)
     with pytest.warns(UserWarning, match=r"\{-1\} is not replaced"):
         client.map(["echo", "{-1}"], ["a"]).wait()
+    (tmp_path / "job.sh").write_text("#!/bin/sh\n#SBATCH --array=1-3\necho ${ZKQ_INDEX:-$SLURM_ARRAY_TASK_ID}\n")
+    with pytest.warns(UserWarning, match="#SBATCH lines are ignored.*zkq-from-sbatch"):
+        client.run(["./job.sh"])
     (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")
     with pytest.warns(UserWarning, match="SLURM_JOB_ID"):
         client.run(["./job.sh"])

@@ -31,7 +31,8 @@ LAUNCHER = re.compile(
     r"|strace|su|sudo|taskset|time|timeout|xargs)"
 )
 OPTION = re.compile(r"-.*|\d[\d.]*.?|.*=.*", re.DOTALL)
-SLURM = re.compile(r"^[ \t]*(#SBATCH)|^[^#\n]*?(SLURMD?_[A-Z_]+)", re.MULTILINE)
+SBATCH = re.compile(r"^[ \t]*#SBATCH", re.MULTILINE)
+SLURM_VARIABLE = re.compile(r"^[^#\n]*?(SLURMD?_[A-Z_]+)", re.MULTILINE)
 
 
 def _peek(path: str, size: int) -> str:
@@ -76,9 +77,14 @@ def _check_text(name: str, text: str) -> None:
             f"{name} has #ZKQ lines, which only the zkq command reads; remove them, and give their options as "
             "arguments, such as cpus=4; if it is only data, add ignore_directives=True"
         )
-    found = SLURM.search(text)
+    if SBATCH.search(text):
+        warnings.warn(
+            f"{name}: #SBATCH lines are ignored; give their options as arguments, such as cpus=4, or convert the "
+            "script for the zkq command with zkq-from-sbatch; see zkq-cookbook(7)"
+        )
+    found = SLURM_VARIABLE.search(text)
     if found and "ZKQ_" not in text:
-        warnings.warn(f"{name}: zkq does not support {found[1] or found[2]}; zkq-cookbook(7) has the equivalents")
+        warnings.warn(f"{name}: zkq does not support {found[1]}; zkq-cookbook(7) has the equivalents")
 
 
 def _find_programs(words: list[str]) -> Iterator[tuple[str, bool]]:

@@ -155,7 +155,8 @@ class Tasks(unittest.TestCase):
             self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
             self.assertRegex(
                 run("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n").stdout,
-                r"warning: script: #SBATCH .*\n.*warning: script: SLURM_JOB_ID .*\n(.*\n)*.*done, exit code 0\n$",
+                r"warning: script: #SBATCH .*zkq-from-sbatch.*\n"
+                r".*warning: script: SLURM_JOB_ID .*\n(.*\n)*.*done, exit code 0\n$",
             )
             for script, reason in (
                 ("echo hi\n", "begins with #!"),
