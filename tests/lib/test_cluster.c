@@ -281,6 +281,42 @@ START_TEST(queue_max_priority_setting)
 }
 END_TEST
 
+/* Each setting reaches the record of the queue, also if a user has begun that record by hand. */
+START_TEST(queue_is_created_with_settings)
+{
+	static const struct {
+		const char *request, *stored;
+	} settings[] = {
+		{ "'weight':3", "\"weight\":3" },
+		{ "'max_running':50", "\"limit\":50" },
+		{ "'policy':'pack'", "\"policy\":\"pack\"" },
+		{ "'max_stored_bytes':2097152", "\"stored_max\":2097152" },
+		{ "'keep_seconds':600", "\"retain_age\":600" },
+		{ "'keep_seconds':600,'keep_history_seconds':700", "\"keep_history\":700" },
+		{ "'on_fail':'a'", "\"on_fail\":\"a\"" },
+		{ "'notify':['mailto:a@example.org']", "\"notify\":[\"mailto:a@example.org\"]" },
+	};
+	char path[64];
+
+	for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
+		for (int by_hand = 0; by_hand <= 1; by_hand++) {
+			snprintf(path, sizeof path, "/zkq/queues/q%zu-%d", i, by_hand);
+			if (by_hand)
+				make(path, "{\"v\":1}");
+			OK("queue.create", "{'queue':'%s',%s}", strrchr(path, '/') + 1, settings[i].request);
+			ck_assert_msg(strstr(data_of(path), settings[i].stored), "%s has %s", path, data_of(path));
+		}
+	}
+
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'a','replace':true}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'a','keep_seconds':2000000,'keep_history_seconds':1000000}"),
+	    ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("queue.list", "{'queue':'a'}"), ZKQ_ENOQUEUE);
+	make("/zkq/queues/b", "{\"v\":1,\"keep_history\":1000000}");
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'b','keep_seconds':2000000}"), ZKQ_EREQUEST);
+}
+END_TEST
+
 /* A queue that a user has begun by hand is completed, unless it may have had tasks. */
 START_TEST(manually_created_queue_is_completed)
 {
@@ -422,7 +458,7 @@ main(void)
 	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
 	    worker_marked_unhealthy_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
 	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
-	    queue_max_priority_setting, manually_created_queue_is_completed, queue_pause_with_an_end,
-	    repeated_pause_does_not_undo_a_resume, queue_deletion, queue_with_records_is_not_empty,
-	    failed_deletion_is_not_reported_as_requested);
+	    queue_max_priority_setting, queue_is_created_with_settings, manually_created_queue_is_completed,
+	    queue_pause_with_an_end, repeated_pause_does_not_undo_a_resume, queue_deletion,
+	    queue_with_records_is_not_empty, failed_deletion_is_not_reported_as_requested);
 }
