@@ -53,7 +53,7 @@
 
 static int dispatcher_count, worker_count, slots;
 static bool open_to_all;
-static const char *pids_file;
+static const char *pids_file, *queues;
 
 static const struct option_row options[] = {
 	{ .name = "dispatchers",
@@ -82,6 +82,12 @@ static const struct option_row options[] = {
 	    .max = 1000,
 	    .last_wins = true,
 	    .help = "slots of each worker (number of CPUs)" },
+	{ .name = "queues",
+	    .argument = "QUEUE,...",
+	    .kind = OPTION_TEXT,
+	    .into = &queues,
+	    .preset = "default",
+	    .help = "queues that the workers serve" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,
 	    .into = &open_to_all,
@@ -570,7 +576,8 @@ start_daemons(void)
 			return false;
 		}
 		char *argv[] = { dev.worker, "--name", name, "--session-timeout", SESSION, "--lost-after", LOST_AFTER,
-			"--state-dir", state, "--http-address=127.0.0.1:0", NULL, NULL, NULL };
+			"--state-dir", state, "--http-address=127.0.0.1:0", "--queues", (char *)queues, NULL, NULL,
+			NULL };
 		char **end = argv + sizeof argv / sizeof *argv - 3;
 		if (slots)
 			*end++ = slots_option;
@@ -686,6 +693,21 @@ print_names(const char *one, const char *many, char letter, int count, const cha
 	}
 }
 
+/* With --queues, the workers may not serve the queue "default", so the example names the first of their queues. */
+static void
+print_examples(void)
+{
+	char *first = xstrndup(queues, strcspn(queues, ","));
+
+	if (strcmp(first, "default") == 0)
+		print_out("  zkq run -- uname -a\n  zkq submit -w -- sh -c 'exit 3'; echo $?\n"
+			  "  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'\n");
+	else
+		print_out("  zkq queue create %s\n  zkq run -Q %s -- uname -a\n  zkq status         zkq worker list\n",
+		    first, first);
+	free(first);
+}
+
 static void
 print_introduction(void)
 {
@@ -716,8 +738,7 @@ print_introduction(void)
 		print_out("\n         there is no web console, because zkq-web is not installed");
 	print_out("\n\nIn another terminal:\n  export ZKQ_ZK=127.0.0.1:%d%s%s PATH=%s:$PATH\n", dev.port,
 	    auth ? " ZKQ_AUTH=" : "", auth ? auth : "", dev.bin);
-	print_out("  zkq run -- uname -a\n  zkq submit -w -- sh -c 'exit 3'; echo $?\n"
-		  "  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'\n");
+	print_examples();
 	print_out("\nLogs: %s/*.log         Ctrl-C: stop and remove everything\n", dev.directory);
 	fflush(stdout);
 }

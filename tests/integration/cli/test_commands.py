@@ -632,6 +632,24 @@ class Development(unittest.TestCase):
             self.assertEqual(done.returncode, code)
         os.rmdir(dev.folder)
 
+    def test_queues(self):
+        """The commands of the introduction work, although the workers do not serve the default queue."""
+        with Dev("--queues=render,etl") as dev:
+            commands = re.search(r"(?s)In another terminal:\n(.*?)  zkq status", dev.introduction)[1]
+            commands += "zkq queue create --weight=3 etl; zkq run -Q etl true; zkq queue list -o name,weight"
+            done = subprocess.run(
+                ["sh", "-ec", commands],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                env=dev.environment,
+                timeout=90,
+                check=False,
+            )
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(done.stdout, r"(?s)^Linux .*\netl +3\n")
+        self.assertIn("etl: created; 'zkq worker list' shows the workers that serve it", done.stderr)
+
     def test_pids_omit_a_server_that_has_failed_to_start(self):
         """The first server exits, as it does if another program has just taken its port."""
         programs = self.enterContext(tempfile.TemporaryDirectory())
