@@ -220,6 +220,45 @@ static const struct alias subcommand_aliases[] = {
 	{ 0 },
 };
 
+#define BACKFILL_ADVICE "'zkq cron run --date=FIRST..LAST NAME' runs a schedule for past dates"
+
+/* The commands of other tools that correspond to an option or to several commands of zkq. */
+static const struct missing_command {
+	const char *group; /* "" for a first word */
+	const char *names; /* separated by spaces */
+	const char *advice;
+} missing_commands[] = {
+	{ "", "backfill", BACKFILL_ADVICE },
+	{ "", "history",
+	    "'zkq status --history' lists past tasks, and 'zkq cron show NAME' the past runs of a schedule" },
+	{ "", "login logout signin auth",
+	    "zkq reads an access key or a token from a file or from ZKQ_AUTH; 'zkq token --new' creates a personal "
+	    "token, as 'zkq help users' explains" },
+	{ "", "validate lint",
+	    "'zkq submit --dry-run FILE' checks a script or a pipeline, 'zkq cron apply --dry-run FILE' a file of "
+	    "schedules, and 'zkq --check-config' the configuration" },
+	{ "", "whoami",
+	    "'zkq --check-config' shows your cluster and access keys, and 'zkq queue list' the queues that you may "
+	    "read" },
+	{ "cron", "backfill", BACKFILL_ADVICE },
+	{ "cron", "history", "'zkq cron show NAME' lists the past runs of a schedule" },
+	{ "cron", "log logs", "'zkq logs NAME' shows the latest run of a schedule" },
+	{ "cron", "next",
+	    "'zkq cron list' shows the next run of each schedule, and 'zkq cron show --count=N NAME' the next runs of "
+	    "one" },
+	{ "cron", "validate lint", "'zkq cron apply --dry-run FILE' checks a file of schedules" },
+};
+
+/* Returns what to use in place of a command, or of a subcommand unless group is "". name and the result may be NULL. */
+static const char *
+find_advice(const char *group, const char *name)
+{
+	for (size_t i = 0; name && i < sizeof missing_commands / sizeof *missing_commands; i++)
+		if (strcmp(missing_commands[i].group, group) == 0 && has_word(missing_commands[i].names, name))
+			return missing_commands[i].advice;
+	return NULL;
+}
+
 /* Returns the command of a group whose second word is the first of text, or NULL. */
 static const struct command *
 find_subcommand(const char *group, const char *text)
@@ -300,6 +339,7 @@ report_unknown_command(const char *word, const char *next, bool group)
 {
 	char text[512], safe[1024], words[256];
 	struct nearest nearest;
+	const char *advice = group ? find_advice(word, next) : find_advice("", word);
 	const char *meant = "";
 
 	if (!group)
@@ -318,13 +358,8 @@ report_unknown_command(const char *word, const char *next, bool group)
 		    "zkq: '%s': only --help, --version and connection options may precede the command; put "
 		    "other options after it\n",
 		    safe);
-	else if (strcmp(text, "cron next") == 0)
-		print_format(stderr,
-		    "zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
-		    "'zkq cron show --count=N NAME' the next runs of one\n");
-	else if (group && strcmp(word, "cron") == 0 && next && has_word("log logs", next))
-		print_format(stderr, "zkq: no command '%s'; 'zkq logs NAME' shows the latest run of a schedule\n",
-		    safe);
+	else if (advice)
+		print_format(stderr, "zkq: no command '%s'; %s\n", safe, advice);
 	else if (*meant && group)
 		print_format(stderr, "zkq: no command '%s'; did you mean 'zkq %s %s'? See zkq %s --help\n", safe, word,
 		    meant, word);
