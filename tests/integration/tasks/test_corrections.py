@@ -505,7 +505,9 @@ class Corrections(unittest.TestCase):
         runs = self.fail_runs()
         first, second, third = zkq("retry", *runs).stdout.split()
         self.cluster.wait(self.logged, 60, "the first retry runs")
-        self.assertIn("must not overlap", zkq("explain", third).stdout)
+        explanation = zkq("explain", third).stdout
+        self.assertRegex(explanation, "must not overlap; 'zkq cron show dump -Q default' shows")
+        self.assertNotIn("follows", explanation)
         zkq("cancel", second)
         zkq("cron", "set", "dump", "--every=1s")
         self.cluster.wait(lambda: " had not ended" in zkq("cron", "show", "dump").stdout, 60, "a run is skipped")
