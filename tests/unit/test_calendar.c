@@ -122,7 +122,7 @@ END_TEST
 
 START_TEST(test_invalid_expressions)
 {
-#define CHECK_DATE " is not supported; let the command check the date, as in \"Other dialects\" in zkq-cron(1)"
+#define CHECK_DATE " is not supported; let the command check the date, as in \"Times\" in zkq-cron(1)"
 #define QUARTZ "; give weekdays by name, because Quartz counts Sunday as 1"
 #define FIVE \
 	" instead of five: minute, hour, day of month, month, day of week, such as 30 2 * * * for 02:30 every " \

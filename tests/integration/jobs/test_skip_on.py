@@ -2,6 +2,7 @@
 """A stage with skip-on can report that there is nothing to do. Its job succeeds without the stages that need it."""
 import json
 import os
+import re
 import subprocess
 import sys
 import unittest
@@ -272,6 +273,8 @@ stages:
         follower = self.zkq("cron", "run", day, "mart").stdout.strip()
         self.assertIn(REASON, self.zkq("cron", "run", "--wait", day, "sales").stderr)
         self.zkq("wait", follower)
+        shown = self.zkq("cron", "show", "sales").stdout
+        self.assertRegex(shown, r"0 created, .*\n +and 1 run below .*\nLast .* DONE, " + re.escape(REASON))
         self.assertEqual(json.loads(self.zkq("status", "--json").stdout)["problems"], [])
         self.client.write("data", "")
         self.zkq("cron", "run", "--wait", day, "sales")
