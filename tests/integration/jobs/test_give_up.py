@@ -236,6 +236,27 @@ class GiveUp(unittest.TestCase):
         self.assertEqual(user.given_up(), ["a[2]", "b[2]"])
         self.assertIn("add --skip='b[2]'", zkq("retry", "--from=b", "last", code=1).stderr)
 
+    def test_receiver_is_paired_by_its_index(self):
+        """The members of a job are numbered through all stages, so a source's numbers need not be its indexes."""
+        user, zkq = self.user, self.zkq
+        user.fail_pipeline(PAIRS.replace("stages:", "stages:\n  first: {array: 1-4, shell: 'true'}"))
+        refusal = zkq("retry", "--follow", "--skip=a", "last", code=125)
+        self.assertIn("add --skip='b[2]'", refusal.stderr)
+        self.assertEqual(user.paste(refusal, "to give up").stdout, "1\n3\n")
+
+    def test_receivers_that_need_no_files_still_run(self):
+        """A final stage, and one with after-any, run whatever becomes of their source."""
+        text = """stages:
+          a: {array: 1-2, shell: 'false', return: '{}.a'}
+          any: {receive: a, after-any: a, shell: 'test ! -e %(top)s/bad-receivers; echo any'}
+          each: {array: 1-2, receive-each: a, after-any: a, shell: 'test ! -e %(top)s/bad-receivers; echo each'}
+          end: {receive: a, final: true, shell: 'echo end'}"""
+        self.user.fail_pipeline(text, "receivers")
+        self.user.repair("receivers")
+        done = self.zkq("retry", "--follow", "--skip=a", "last")
+        self.assertEqual(sorted(done.stdout.split()), ["any", "each", "each", "end"])
+        self.assertEqual(self.user.given_up(), ["a[1]", "a[2]"])
+
     def test_beside_a_stage_with_nothing_to_do(self):
         """The check is repeated and skips its dependent, unless it is given up itself."""
         text = """stages:
