@@ -129,6 +129,20 @@ START_TEST(prefetching_gives_long_tasks_no_more_than_their_share)
 }
 END_TEST
 
+/* Slots abound, so the queues compete only for the four GPUs. */
+START_TEST(gpus_are_shared_by_weight)
+{
+	begin(2, 32);
+	person_configure(story_cluster(story), "second", "{\"v\":1,\"weight\":3}");
+	add((struct flood){ "default", 1, 1, .run_ms = 20 * SECOND_MS });
+	add((struct flood){ "second", 1, 1, .run_ms = 7 * SECOND_MS });
+	run_ms(2 * MINUTE_MS);
+	expect_slots("default", MINUTE_MS, 0.8, 1.2);
+	expect_slots("second", MINUTE_MS, 2.7, 3.2);
+	end();
+}
+END_TEST
+
 /* Slots abound, so the queue whose tasks end at once always has the smaller share. */
 START_TEST(queues_take_turns_under_a_rate_limit)
 {
@@ -566,6 +580,7 @@ story_share(void)
 	tcase_set_timeout(tcase, 120);
 	tcase_add_test(tcase, teams_keep_their_shares_across_a_change_of_leader);
 	tcase_add_loop_test(tcase, prefetching_gives_long_tasks_no_more_than_their_share, 0, 2);
+	tcase_add_test(tcase, gpus_are_shared_by_weight);
 	tcase_add_loop_test(tcase, queues_take_turns_under_a_rate_limit, 0, 2);
 	tcase_add_test(tcase, preemption_follows_the_shares);
 	tcase_add_loop_test(tcase, reservation_avoids_a_worker_with_a_service, 0, 2);
