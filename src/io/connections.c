@@ -380,15 +380,21 @@ bool
 connections_hold(struct connections *c, int fd, const char *owner)
 {
 	struct connection *connection = find_connection(c, fd), *held;
-	int owned = 0;
+	const size_t group_len = strcspn(owner, "/");
+	const int unused = c->max / 2 - c->in_list[HELD];
+	int owned = 0, in_group = 0;
 
 	if (!connection)
 		return false;
 	if (connection->state == HELD)
 		return true;
-	DL_FOREACH (c->lists[HELD], held)
+	DL_FOREACH (c->lists[HELD], held) {
 		owned += strcmp(held->owner, owner) == 0;
-	if (!share_has_room(owner, owned, c->max / 2 - c->in_list[HELD]))
+		in_group += strncmp(held->owner, owner, group_len + 1) == 0;
+	}
+	if (!share_has_room(owner, in_group, unused))
+		return false;
+	if (owner[group_len] && !share_has_room_in_group(owned, in_group, unused))
 		return false;
 	snprintf(connection->owner, sizeof connection->owner, "%s", owner);
 	unlink_connection(c, connection);
