@@ -305,6 +305,8 @@ class Spec(unittest.TestCase):
             for verb, template, operation in served_operations():
                 if "security" in operation:  # these need no key, and test_access.py tests them
                     continue
+                if template.startswith("/start"):  # these need a users file; see security/test_self_service.py
+                    continue
                 path = "/v1" + template.format(
                     id=task_id, queue="default", name="nightly", worker="w1", sha256="0" * 64, method="task.list"
                 )
