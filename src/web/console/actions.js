@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The buttons that change the cluster. A step is { command, action: { method, request } }, as the API proposes it.
 
+import { call } from './api.js';
 import { beginAction } from './confirm.js';
 import { h } from './dom.js';
-import { shellLine } from './format.js';
+import { MINUTE, shellLine } from './format.js';
 import { amend, go, page, param } from './page.js';
 import { queueOf } from './preview.js';
 import { T } from './strings.js';
-import { command, isLive, markOf } from './widgets.js';
+import { command, isLive, isStoredJob, markOf } from './widgets.js';
 
 const S = T.actions;
+const SCHEDULE_REMEMBERED = MINUTE;
 const TEAM_METHODS = /^(task\.|schedule\.|queue\.(pause|resume))/;
 const REPEATS_PAGE = /^zkq (show|logs|explain|(cron|queue|worker) show) /;
 
@@ -118,17 +120,46 @@ const TASK_VERBS = {
 	cancel: isLive,
 };
 
-/** The steps for some tasks or jobs. Each covers those whose state allows it. */
+const storedJobs = new Map(); // by QUEUE/SCHEDULE: { isStored, time }
+
+/** Whether a task belongs to a stored job. That is assumed until its schedule has been read. */
+function mayBeOfStoredJob({ queue, schedule: name }) {
+	if (!name) return false;
+	const key = `${queue}/${name}`;
+	if (!storedJobs.has(key)) storedJobs.set(key, { isStored: true, time: 0 });
+	const entry = storedJobs.get(key);
+	if (Date.now() - entry.time > SCHEDULE_REMEMBERED) {
+		entry.time = Date.now();
+		call('schedule.list', { queue, name, history: 0 }).then(({ items, error }) => {
+			if (!error || error.code === 'NotFound') entry.isStored = isStoredJob(items?.[0]);
+			page.redraw();
+		});
+	}
+	return entry.isStored;
+}
+
+const stepFor = (verb, tasks) =>
+	tasks.length > 0 && {
+		command: ['zkq', verb, ...tasks.map(task => task.id)],
+		action: { method: 'task.' + verb, request: { ids: tasks.map(task => task.id) } },
+		canDismiss: tasks.some(task => markOf(task.state) === 'failed'),
+	};
+
+/**
+ * The steps for some tasks or jobs. Each covers those whose state allows it. A run of a stored job is retried only by
+ * itself, because someone may have redone its work in another way.
+ */
 export const taskSteps = tasks =>
-	Object.entries(TASK_VERBS).map(([verb, applies]) => {
-		const ids = tasks.filter(task => !task.from_history && applies(task)).map(task => task.id);
-		return (
-			ids.length > 0 && {
-				command: ['zkq', verb, ...ids],
-				action: { method: 'task.' + verb, request: { ids } },
-				canDismiss: tasks.some(task => markOf(task.state) === 'failed'),
-			}
+	Object.entries(TASK_VERBS).flatMap(([verb, applies]) => {
+		const covered = tasks.filter(task => !task.from_history && applies(task));
+		if (verb !== 'retry' || covered.length < 2 || !covered.some(mayBeOfStoredJob))
+			return stepFor(verb, covered);
+		const retry = stepFor(
+			verb,
+			covered.filter(task => !mayBeOfStoredJob(task)),
 		);
+		const failed = covered.filter(task => markOf(task.state) === 'failed');
+		return [retry && { ...retry, canDismiss: false }, stepFor('dismiss', failed)];
 	});
 
 /**

@@ -43,7 +43,8 @@ const needsRun = run => !isManual(run) && ['missed', 'failed', 'cancelled'].incl
 function describeRun(run) {
 	const { stages = [], error_line, given_up } = results[run.id] ?? {};
 	const failed = stages.filter(stage => stageMark(stage) === 'failed').map(stage => stage.name);
-	return S.run(run, stages.length > 1 ? failed : [], error_line ?? (given_up && S.givenUp));
+	const text = S.run(run, stages.length > 1 ? failed : [], error_line ?? (given_up && S.givenUp));
+	return T.remark(isManual(run) && run.name?.includes('=') && run.name, text);
 }
 
 /** Splits the runs, which are newest first, at the parameter "until". */

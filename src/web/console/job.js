@@ -124,6 +124,7 @@ function jobFacts({ task, stages, kind }, schedule, explained = {}) {
 		T.schedule,
 		' ',
 		link(scheduleAddress(task.schedule, task.queue), task.schedule),
+		T.startedBy(task.submitter),
 	];
 	return factSection(S.job, [
 		[S.from, origin ?? task.submitter],

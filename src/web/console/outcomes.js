@@ -29,7 +29,7 @@ let outcomes = []; // newest first
 function addOutcome(title, state, errors = []) {
 	const isSuccess = other => other.state === 'done' || (other.state === 'submitted' && !other.failures);
 	const old = outcomes.filter(isSuccess).slice(MAX_SUCCESSES - 1);
-	const outcome = { title, state, errors, created: [], time: now() };
+	const outcome = { title, state, errors, warnings: [], created: [], time: now() };
 	outcomes = [outcome, ...outcomes.filter(other => !old.includes(other))];
 	page.redraw();
 	return outcome;
@@ -83,6 +83,7 @@ export async function perform(title, method, requests) {
 		results = results.concat(items ?? [], reply.error || !items ? reply : []);
 	}
 	outcome.errors = results.filter(result => result.error).map(({ id, error }) => ({ id, ...error }));
+	outcome.warnings = method === 'task.retry' ? results.flatMap(result => result.warnings ?? []) : [];
 	outcome.state = stateOf(method, results, outcome.errors);
 	if (results.length === 0) outcome.errors.push({ message: S.nothing });
 	outcome.created = results
@@ -99,7 +100,7 @@ const firstFew = (items, describe) =>
 	]);
 
 function outcomeRow(outcome) {
-	const { title, state, errors, created, time, failures, hasGivenUp } = outcome;
+	const { title, state, errors, warnings, created, time, failures, hasGivenUp } = outcome;
 	const hasEnded = failures != null;
 	const endMark = (failures && 'failed') || (hasGivenUp ? 'abandoned' : 'done');
 	return h(
@@ -111,7 +112,7 @@ function outcomeRow(outcome) {
 			h('b', `${title}: ${S.states[state]} `),
 			hasEnded && S.ended(failures, hasGivenUp),
 			created.length > 0 && [S.created, firstFew(created, id => link(taskAddress(id), id)), ' '],
-			firstFew(errors, S.error),
+			firstFew([...errors.map(S.error), ...warnings.map(S.warning)], String),
 		),
 		second(clock(time, 8)),
 		state !== 'running' && h('button.link', { onclick: () => close(outcome) }, S.close),

@@ -16,6 +16,9 @@ export const ROOT = new URL('../..', import.meta.url).pathname.slice(0, -1);
 /** The path of a URL or of the location as zkq web sees it. */
 export const routeOf = ({ pathname }) => pathname.slice(ROOT.length);
 
+/** The page of self-service users, who may use neither the event stream nor any method. */
+export const isStartPage = () => routeOf(location) === '/start';
+
 export const param = name => new URLSearchParams(location.search).get(name) || undefined;
 
 /** The ID or name in a path such as /job/ID. Unlike decodeURIComponent(), this accepts invalid escapes. */

@@ -8,8 +8,9 @@ import { when } from './format.js';
 import { gridWatch, scheduleGrid } from './grid.js';
 import { address, param } from './page.js';
 import { problemTable } from './problems.js';
+import { parameterTable, storedRuns } from './storedjob.js';
 import { T } from './strings.js';
-import { factSection, joined, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
+import { factSection, isStoredJob, joined, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
 
 const ALL_ROWS = 10000; // of the table of runs, which is one znode
 const MAX_SCRIPTS = 30;
@@ -20,17 +21,24 @@ export function scheduleWatches({ details }) {
 	return {
 		details: [
 			'schedule.list',
-			{ name: param('name'), queue: param('queue'), history: ALL_ROWS, gaps: true, yaml: true },
+			{
+				name: param('name'),
+				queue: param('queue'),
+				history: ALL_ROWS,
+				gaps: true,
+				yaml: true,
+				run_names: true,
+			},
 		],
 		queues: schedule && ['queue.list', { queue: schedule.queue }],
 		followers: schedule && ['schedule.list', { follows: schedule.name, queue: schedule.queue, history: 0 }],
-		runs: schedule && gridWatch(schedule),
+		runs: schedule && !isStoredJob(schedule) && gridWatch(schedule),
 	};
 }
 
 /** The scripts that the YAML names. Stages that share a script show it once. */
-function scriptRows({ schedule: { task, job }, queue }) {
-	const tasks = job?.stages.map(stage => ({ ...job.shared, ...stage.task })) ?? [task];
+function scriptRows({ schedule: { task, job, all_workers }, queue }) {
+	const tasks = job?.stages.map(stage => ({ ...job.shared, ...stage.task })) ?? [task ?? all_workers.task];
 	const scripts = new Map(
 		tasks.filter(each => each.script).map(each => [each.argv?.[0] + each.files_digest, each]),
 	);
@@ -45,12 +53,15 @@ const definition = (schedule, queue, followers = []) =>
 		'div.panels',
 		schedule.yaml &&
 			h('section', h('h2', h('b', S.definition)), h('pre.yaml', { tabindex: 0 }, schedule.yaml)),
-		factSection(T.column.schedule, [
+		factSection(isStoredJob(schedule) ? T.storedJob.title : T.column.schedule, [
 			[T.column.queue, queueLink(schedule.queue)],
 			[
 				S.follows,
 				schedule.follows &&
-					link(scheduleAddress(schedule.follows.split('@')[0], schedule.queue), schedule.follows),
+					link(
+						scheduleAddress(schedule.follows.split('@')[0], schedule.queue),
+						schedule.follows,
+					),
 			],
 			[
 				S.followers,
@@ -86,7 +97,8 @@ export function schedulePage({ details, queues, followers, runs }, problem) {
 			controls(steps),
 		),
 		problem && problemTable([problem]),
-		scheduleGrid(schedule, runs),
+		isStoredJob(schedule) ? storedRuns(schedule) : scheduleGrid(schedule, runs),
+		parameterTable(schedule),
 		definition(schedule, queues?.items[0], followers?.items),
 	];
 }

@@ -9,6 +9,7 @@ import { schedulePage, scheduleWatches } from './schedule.js';
 import { T } from './strings.js';
 import {
 	headline,
+	isStoredJob,
 	legend,
 	link,
 	mark,
@@ -192,6 +193,28 @@ function calendar(schedules) {
 	);
 }
 
+/** A stored job has no times, and therefore no place in the calendar. */
+const storedTable = jobs =>
+	table(
+		'stored stack',
+		[
+			[T.storedJob.title, 0, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
+			[null, 140, 'second right', row => S.times(row.times)],
+			[C.lastRun, 180, 'below', lastRun],
+			[
+				null,
+				104,
+				'second right',
+				row =>
+					row.paused
+						? S.paused
+						: row.runs.length > 0 && when(parseRun(row.runs.at(-1)).at),
+			],
+		],
+		jobs,
+		row => row.queue + ' ' + row.name,
+	);
+
 const runTable = schedules =>
 	table(
 		'runs',
@@ -220,6 +243,8 @@ export function render({ schedules: reply, ...replies }) {
 	if (name && items.length === 1) return schedulePage(replies, items[0].problem);
 	if (!total && !name)
 		return notice(S.none, [S.create, ['zkq', 'cron', 'set', 'hello', '--at', '*/5 * * * *', '--', 'date']]);
+	const stored = items.filter(isStoredJob);
+	const timed = items.filter(item => !isStoredJob(item));
 	const recent = sum(items.map(({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length));
 	return [
 		h(
@@ -238,9 +263,10 @@ export function render({ schedules: reply, ...replies }) {
 							),
 						),
 			),
-			legend(S.legend, tableSwitch('runs')),
+			legend(timed.length > 0 ? S.legend : {}, tableSwitch('runs')),
 		),
-		!showsTable('runs') && calendar(items),
+		!showsTable('runs') && timed.length > 0 && calendar(timed),
+		!showsTable('runs') && stored.length > 0 && storedTable(stored),
 		showsTable('runs') && runTable(items),
 		pager('from', total, items.length, MIN_COUNT),
 	];

@@ -162,6 +162,7 @@ function details(task, job, stage) {
 				' ',
 				link(scheduleAddress(schedule, task.queue), schedule),
 				scheduled && [', ', scheduled],
+				T.startedBy(task.submitter ?? job?.task.submitter),
 			]
 		: (task.submitter ?? job?.task.submitter);
 	return facts([

@@ -16,6 +16,8 @@ export const nameLink = (href, name) => h('a', { href }, h('b', name));
 export const workerLink = worker => link(workerAddress(worker), worker);
 export const queueLink = queue => link(queueAddress(queue), queue);
 export const scheduleAddress = (name, queue) => address('/schedules', { name, queue });
+/** Whether an item of schedule.list runs only when someone starts it. */
+export const isStoredJob = schedule => schedule?.times === '@never';
 export const joined = (parts, separator = ' \xa0·\xa0 ') =>
 	parts
 		.filter(Boolean)
