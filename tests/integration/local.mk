@@ -29,6 +29,7 @@ EXTRA_DIST += \
 	%D%/console/test_reading.py \
 	%D%/console/test_runs.py \
 	%D%/console/test_sign_in.py \
+	%D%/console/test_stored_jobs.py \
 	%D%/console/test_submit.py \
 	%D%/console/test_trends.py \
 	%D%/definitions/__init__.py \
@@ -110,6 +111,7 @@ EXTRA_DIST += \
 	%D%/harness/randomized.py \
 	%D%/harness/recipes.py \
 	%D%/harness/secretfile.py \
+	%D%/harness/selfservice.py \
 	%D%/harness/sharedserver.py \
 	%D%/harness/storeclient.py \
 	%D%/harness/stories.py \
@@ -187,6 +189,7 @@ EXTRA_DIST += \
 	%D%/security/test_keys.py \
 	%D%/security/test_secrets.py \
 	%D%/security/test_secured_zookeeper.py \
+	%D%/security/test_self_service.py \
 	%D%/security/test_skipped_acls.py \
 	%D%/security/test_socket.py \
 	%D%/security/test_teams.py \
@@ -236,6 +239,7 @@ EXTRA_DIST += \
 	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_placement.py \
+	%D%/versions/test_self_service.py \
 	%D%/versions/test_skip_on.py \
 	%D%/versions/test_stored_jobs.py \
 	%D%/versions/test_tokens.py \

@@ -42,10 +42,10 @@ def run_pass(cluster, queue="default"):
     cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
 
 
-def remove_results(cluster, only=""):
+def remove_results(cluster, only="", queue="default"):
     """Does what retention would do, after the store has recorded the results. only is the token of a job."""
-    run_pass(cluster)
-    done = cluster.root + "/queues/default/done/"
+    run_pass(cluster, queue)
+    done = "%s/queues/%s/done/" % (cluster.root, queue)
     cluster.client.set(done[:-1], b'{"v":1,"removed":[]}')
     for segment in cluster.children(done[:-1]):
         for _ in range(2):

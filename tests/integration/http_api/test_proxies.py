@@ -337,6 +337,20 @@ class SingleSignOn(usersfile.UsersCase):
             page.open("/")
             page.use_single_sign_on()
             page.wait_for_text("no valid line for your name")
+            self.check_self_service(page, password)
+
+    def check_self_service(self, page, password):
+        job = {"times": "@never", "parameters": [{"name": "ORDER"}], "task": {"argv": ["true"]}}
+        self.assertEqual(self.request("bob", "/v1/queues/render/schedules/refund", job, "PUT").status, 201)
+        write(self.users_file, read(self.users_file) + "carol@example.org render/refund never proxy\n", 0o640)
+        page.use_proxy(page.origin, password)
+        page.open("/")
+        page.use_single_sign_on()
+        page.wait_for_text("Start refund", "Sign out (carol@example.org)")
+        page.driver.find_element("id", "parameter-ORDER").send_keys("17\n")
+        page.wait_for_text("Started refund ORDER=17")
+        last = self.audit()[-1]
+        self.assertEqual((last["user"], last["changed"][0]["values"]), ("carol@example.org", {"ORDER": "17"}))
 
     def test_passwords(self):
         with self.serve() as cluster:
