@@ -86,6 +86,7 @@ EXTRA_DIST += \
 	%D%/images/console-job.png \
 	%D%/images/console-overview.png \
 	%D%/images/console-schedules.png \
+	%D%/images/console-start.png \
 	%D%/images/console-task.png \
 	%D%/images/console-workers.png \
 	%D%/render-site \

@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Takes the screenshots of the web console.
 
-usage: etc/demo/screenshot.py BUILD readme|guide [DIRECTORY]
+usage: etc/demo/screenshot.py BUILD readme|guide|start [DIRECTORY]
 
 readme  For README.md: a day of random work, and a failed run. DIRECTORY defaults to etc/demo.
 guide   For zkq-console(7): the views of the office cluster. DIRECTORY defaults to man/images.
+start   For zkq-users(7): the page of a self-service user. DIRECTORY defaults to man/images.
 
 This needs the packages chromium, chromium-driver and python3-selenium. The pictures look best with fonts-inter and
 fonts-jetbrains-mono, and are smaller if pngquant is installed.
@@ -22,6 +23,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE + "/../../tests/integration")
 from console.pages import office_views, open_console
 from console.test_jobs import fail_last_night
+from console.test_stored_jobs import Pages
 from harness.democlusters import Office, start_day
 from harness.stories import OPTIONS
 
@@ -78,8 +80,19 @@ def take_for_guide(directory=HERE + "/../../man/images"):
             save(page, "%s/console-%s.png" % (directory, name), "main > :last-child", GUIDE_WIDTH, margin=16)
 
 
+def take_start_page(directory=HERE + "/../../man/images"):
+    case = Pages()
+    with case.open_pages() as page:
+        case.start_examples()
+        case.sign_in(page, "anna")
+        page.open("/start?job=render/refund", "Refunded order", "retried: done")
+        page.driver.find_element("id", "parameter-ORDER").send_keys("481519")
+        page.run("document.activeElement.blur()")
+        save(page, directory + "/console-start.png", "main > :last-child", GUIDE_WIDTH, margin=16)
+
+
 def main():
-    sets = {"readme": take_for_readme, "guide": take_for_guide}
+    sets = {"readme": take_for_readme, "guide": take_for_guide, "start": take_start_page}
     if len(sys.argv) not in (3, 4) or sys.argv[2] not in sets:
         sys.exit(__doc__)
     OPTIONS.build = os.path.abspath(sys.argv[1])
