@@ -37,8 +37,8 @@ export function scheduleWatches({ details }) {
 }
 
 /** The scripts that the YAML names. Stages that share a script show it once. */
-function scriptRows({ schedule: { task, job, all_workers }, queue }) {
-	const tasks = job?.stages.map(stage => ({ ...job.shared, ...stage.task })) ?? [task ?? all_workers.task];
+function scriptRows({ schedule: { task, job }, queue }) {
+	const tasks = job?.stages.map(stage => ({ ...job.shared, ...stage.task })) ?? [task];
 	const scripts = new Map(
 		tasks.filter(each => each.script).map(each => [each.argv?.[0] + each.files_digest, each]),
 	);
