@@ -20,6 +20,8 @@ from worker import test_containers
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
 BLOCKING = "touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n" "until [ -e $SRV/log/finish ]; do sleep 0.05; done"
 
+USERS_FILE_SETTINGS = "[web]\nhttp-address = 127.0.0.1:0\nusers-file = /etc/zkq/users\n"
+
 # Behaves like hbase-daemon.sh. The daemon is a web server, and cannot be started while /opt/hbase/broken exists.
 CONTROL_SCRIPT = """#!/bin/sh
 cd /opt/hbase
@@ -239,6 +241,31 @@ class Tasks(unittest.TestCase):
             machine.run(re.search(r"(?m)^\$ (zkq run --all-workers.*)", read(SOURCE + "/README"))[1])
             site.until(lambda: machine.run("curl -s localhost:16030", check=False), "the daemon answers")
             self.assertEqual(daemon(), ["hbase", "hbase-regionserver.service"])
+
+    @recipe("A timed run on every machine")
+    def test_timed_run_on_all_workers(self, site):
+        desk, workers = site.desk, site.workers("node07", "node08")
+        desk.output("zkq admin key default --new && zkq admin key read --new")
+        write(desk.root + "/etc/zkq/users", "")
+        write(desk.config, read(desk.config) + desk.localize(USERS_FILE_SETTINGS))
+        site.replacements["https://zkq.example.org"] = desk.web_url()
+        site.replacements["find " + desk.task_home] = "find ."
+        site.run()
+        write(workers[0].root + "/etc/zkq/clean-token", read(desk.root + "/etc/zkq/clean-token"), 0o600)
+        site.configure(workers[0])
+        workers[0].systemctl("restart", "zkq-worker")
+        for worker in workers:
+            write(worker.task_home + "/old.tmp", "")
+            os.utime(worker.task_home + "/old.tmp", (0, 0))
+            write(worker.task_home + "/new.tmp", "")
+            os.chmod(worker.task_home, 0o777)
+        site.save()
+        site.run()
+        self.assertEqual([glob.glob("*.tmp", root_dir=worker.task_home) for worker in workers], [["new.tmp"]] * 2)
+
+        desk.output("zkq worker drain node08")
+        self.assertEqual(desk.bash("zkq cron run --wait start-clean")[0], 22)  # from curl
+        site.until(lambda: site.mails("start-clean"), "the refused start is reported")
 
     @recipe("Exactly one copy of a service")
     def test_service(self, site):
