@@ -38,9 +38,9 @@ def replace_file(path, text):
     os.rename(path + ".new", path)
 
 
-def guide_example(part):
-    """Returns the only example of zkq-users(7) that contains this text."""
-    (text,) = [one.text for one in manpages.samples_of(SOURCE + "/man/zkq-users.7.md")[0] if part in one.text]
+def guide_example(part, page="zkq-users.7.md"):
+    """Returns the only example of a guide that contains this text."""
+    (text,) = [one.text for one in manpages.samples_of("%s/man/%s" % (SOURCE, page))[0] if part in one.text]
     return text
 
 

@@ -14,6 +14,7 @@ import tempfile
 import unittest
 
 from console.test_actions import act
+from console.test_stored_jobs import type_into
 from harness import browser, nspawn, stories
 from harness.stories import OPTIONS
 from harness.usersfile import guide_example
@@ -194,7 +195,7 @@ class Packages(unittest.TestCase):
         follow("touch /etc/zkq/users")
         command = guide_example("$ zkq token").splitlines()[0].removeprefix("$ ")
         proofs = iter([run_as_ci(command).strip(), follow("sed -i").strip()])
-        append("/etc/zkq/users", re.sub(r"sha256:\S+", lambda _: next(proofs), guide_example("# NAME")))
+        append("/etc/zkq/users", re.sub(r"sha256:\S+", lambda _: next(proofs), guide_example("\nsso ")))
         machine.run("runuser -u zkq-web -- env -i PATH=/usr/bin:/bin zkq web --check-config")
         append("/etc/nginx/conf.d/zkq.conf", guide_example("auth_basic"))
         follow("reload-or-restart nginx")
@@ -240,6 +241,38 @@ class Packages(unittest.TestCase):
             machine.run("logrotate --force /etc/logrotate.d/zkq-web && test -s /var/log/zkq-web/audit.1")
             run_as_ci(guide_example("run -- uname"))
             self.assertIn('"user":"ci"', machine.run("cat /var/log/zkq-web/audit"))
+
+    def test_self_service(self):
+        """An administrator publishes a job as zkq-runbooks(7) says. A support person signs in through nginx and starts
+        it from the form, and the audit file names that person and the values."""
+
+        def example(part):
+            return guide_example(part, "zkq-runbooks.7.md")
+
+        browser.skip_unless_installed()
+        if not os.path.exists("/usr/sbin/nginx"):
+            self.skipTest("needs the package nginx")
+        with nspawn.Machine() as machine:
+            self.start(machine, "/opt/build")
+            self.set_up_users(machine)
+            machine.run("printf '%%s\\n' %s >/root/runbooks.yaml" % shlex.quote(example("Refund one order")))
+            machine.run("cd /root && zkq cron apply runbooks.yaml")
+            machine.run("echo 'sam@example.org:{PLAIN}secret' >>/etc/nginx/zkq-passwords")
+            machine.run("printf '%%s\\n' %s >>/etc/zkq/users" % shlex.quote(example("# NAME")))
+
+            with machine.network(), browser.Browser() as page:
+                page.use_proxy("https://127.0.0.1", "sam%40example.org:secret")
+                page.open("/start")
+                page.use_single_sign_on()
+                page.wait_for_text("Start refund")
+                type_into(page, "MODE", "apply")
+                type_into(page, "ORDER", "481516\n")
+                page.wait_for_text("apply the refund of order 481516")
+
+            line = json.loads(machine.run(example("sudo grep").splitlines()[0].removeprefix("$ ")))
+            shown = json.loads(example("sudo grep").partition("\n")[2])
+            self.assertEqual(line.pop("changed")[0]["values"], shown.pop("changed")[0]["values"])
+            self.assertEqual({name: line[name] for name in shown}, shown)
 
     def test_no_task_takes_the_place_of_a_server(self):
         """With both recipes, a person signs in across restarts, while a task gets only the unused ports."""
