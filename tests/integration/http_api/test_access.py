@@ -132,7 +132,8 @@ class Access(unittest.TestCase):
             self.assertEqual(
                 {method.partition(".")[2] for method in reading} - {"history", "overview"},
                 set(
-                    "check doctor explain get list manifest measure output ping problems read select usage wait".split()
+                    "check doctor explain get list manifest measure output ping problems read select usage wait "
+                    "workers".split()
                 ),
             )
             web("POST", "/v1/cluster.doctor", {"dry_run": False}, **console)
