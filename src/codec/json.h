@@ -79,8 +79,9 @@ struct task_spec {
 	const char *const *returns;   /* NULL-terminated patterns of the files to return; NULL = none */
 	int script_returns;           /* the first patterns, this many, come from a script and select no hidden files */
 	/*
-	 * A JSON object with the fields that select the files to receive: "receive", "receive_each" and
-	 * "receive_stages", and the "job_id" and "index" that they refer to. NULL = the task receives nothing.
+	 * A JSON object with the fields that select the files to receive: "receive", "receive_each",
+	 * "receive_optional" and "receive_stages", and the "job_id" and "index" that they refer to. NULL = the task
+	 * receives nothing.
 	 */
 	const char *receive;
 	bool receives_stages; /* decoded only: the task has "receive_stages" */

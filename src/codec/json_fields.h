@@ -342,7 +342,7 @@ const char *const *block_member_texts(struct arena *arena, const char *data, siz
 void encode_job_result(struct text *text, const void *record);
 void decode_job_result(struct reader *reader, void *record);
 
-/* The fields "receive", "receive_each" and "receive_stages" of a struct task_spec. */
+/* The fields "receive", "receive_each", "receive_optional" and "receive_stages" of a struct task_spec. */
 void encode_receive(struct text *text, const void *record);
 void decode_receive(struct reader *reader, void *record);
 /* Adds the tasks in "receive" to when->after. Call it after the dependencies have been decoded. */

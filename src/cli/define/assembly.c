@@ -95,7 +95,7 @@ check_program(const struct layer *layer, const json_t *merged)
 
 	const bool is_relative_path = program[0] != '/' && strchr(program, '/');
 	const bool is_expanded = strpbrk(program, "{$") != NULL;
-	const bool may_be_received = json_object_get(merged, "receive") || json_object_get(merged, "receive_each");
+	const bool may_be_received = files_are_received(merged);
 
 	if (is_relative_path && !is_expanded && !may_be_received && !get_string(merged, "cwd"))
 		layer_fatal(layer, "command",

@@ -81,6 +81,19 @@ print_edges(const json_t *task, const char *node, const char *key, const char *a
 		print_out("\t\"%s\" -> \"%s\"%s;\n", json_string_value(source), node, attributes);
 }
 
+/* A source that is also in "after" or "after_any" already has an edge. */
+static void
+print_sources(const json_t *task, const char *node, const char *key, const char *attributes)
+{
+	EACH_ITEM (source, json_object_get(task, key)) {
+		const char *name = json_string_value(source);
+
+		if (!contains_string(json_object_get(task, "after"), name) &&
+		    !contains_string(json_object_get(task, "after_any"), name))
+			print_out("\t\"%s\" -> \"%s\"%s;\n", name, node, attributes);
+	}
+}
+
 void
 job_preview_dot(const json_t *job)
 {
@@ -93,6 +106,9 @@ job_preview_dot(const json_t *job)
 		print_edges(task, node, "after", "");
 		print_edges(task, node, "after_any", " [style=dashed]");
 		print_edges(task, node, "after_fail", " [style=dotted]");
+		print_sources(task, node, "receive", "");
+		print_sources(task, node, "receive_each", "");
+		print_sources(task, node, "receive_optional", " [label=optional]");
 		free(node);
 	}
 	print_out("}\n");

@@ -108,6 +108,7 @@ static const struct kept_field stage_task_fields[] = {
 	{ "description", .max_bytes = TEXT_MAX },
 	{ "needs", .may_list_members = true },
 	{ "needs_any", .may_list_members = true },
+	{ "receive_optional", .max_bytes = TEXT_MAX },
 	{ "final", .max_bytes = SCALAR_MAX },
 	{ "on", .max_bytes = WORKER_NAME_MAX },
 	{ "retries", .max_bytes = SCALAR_MAX },

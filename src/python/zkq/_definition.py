@@ -35,6 +35,7 @@ LIST_FIELDS = {
     "return",
     "receive",
     "receive_each",
+    "receive_optional",
     "retry_on",
     "no_retry_on",
     "notify",
@@ -199,7 +200,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
         task["mem"] = _to_size(task["mem"])
-    for name in "after", "after_any", "receive", "receive_each":
+    for name in "after", "after_any", "receive", "receive_each", "receive_optional":
         if task.get(name) == []:
             del task[name]
     data = task.get("stdin")

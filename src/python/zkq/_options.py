@@ -23,6 +23,7 @@ class Fields(TypedDict, total=False):
     image: Text
     receive: Texts
     receive_each: Texts
+    receive_optional: Texts
     stdout: Text
     stderr: Text
     time_limit: Duration | None

@@ -9,7 +9,7 @@ import { drawing, textWidth } from './charts.js';
 import { h } from './dom.js';
 import { sum } from './format.js';
 import { page } from './page.js';
-import { predecessors, stageAddress, stageMark } from './stages.js';
+import { edgeStyle, predecessors, stageAddress, stageMark } from './stages.js';
 import { T } from './strings.js';
 
 // In pixels:
@@ -184,7 +184,7 @@ function drawNode(job, { stage, index, x, y, labelX }) {
 
 /**
  * Returns { picture, width, isTall }, or {} if there is no edge. An edge is dotted if its target also runs after a
- * failure. Pointing at a stage emphasizes its edges.
+ * failure, and dashed if its source may have nothing to do. Pointing at a stage emphasizes its edges.
  */
 export function graph(job) {
 	const nodes = connect(job.stages);
@@ -192,7 +192,7 @@ export function graph(job) {
 	const { width, height, route, isTall } = layOutColumns(nodes) || layOutRows(nodes);
 	const edges = nodes.flatMap(to => to.before.map(from => ({ from, to })));
 	const drawEdge = (selector, { from, to }) =>
-		h(selector, { class: !to.stage.after.includes(from.index) && 'dotted', d: route(from, to) });
+		h(selector, { class: edgeStyle(to.stage, from.index), d: route(from, to) });
 	const picture = h(
 		'div.graph',
 		h(

@@ -9,7 +9,7 @@ import { jobFiles } from './files.js';
 import { SECOND, date, duration, ms, now, when } from './format.js';
 import { graph } from './graph.js';
 import { address, amend, jobAddress, page, param, pathId, queueAddress } from './page.js';
-import { scheduleWatch } from './stages.js';
+import { hasEdge, scheduleWatch } from './stages.js';
 import { errorLine, stageTable } from './stagetable.js';
 import { T } from './strings.js';
 import { workerRefusals } from './tasks.js';
@@ -195,7 +195,8 @@ function stageSection(job) {
 				failed: has(/f/) && S.legend.failed,
 				cancelled: has(/c/) && S.legend.cancelled,
 			},
-			job.stages.some(stage => stage.final || stage.after_any.length) && h('span', S.dotted),
+			job.stages.some(stage => stage.final || hasEdge(stage, 'dotted')) && h('span', S.dotted),
+			job.stages.some(stage => hasEdge(stage, 'dashed')) && h('span', S.dashed),
 			job.per_square > 1 && h('span', S.perSquare(job.per_square)),
 			param('last') && link(amend({ first: null, last: null }), S.showAll),
 			job.kind !== 'task' && h('a.switch', { href: address('/jobs', { job: job.id }) }, S.listTasks),

@@ -22,6 +22,14 @@ export const scheduleWatch = task =>
 	task?.schedule && ['schedule.list', { brief: true, name: task.schedule, queue: task.queue }];
 
 export const predecessors = stage => [...(stage.after ?? []), ...(stage.after_any ?? [])];
+
+/** The style of the edge to a stage from the one at a position: 'dashed', 'dotted', or false for a solid line. */
+export function edgeStyle(stage, position) {
+	if (stage.receive_optional?.includes(position)) return 'dashed';
+	return !stage.after.includes(position) && 'dotted';
+}
+
+export const hasEdge = (stage, style) => predecessors(stage).some(position => edgeStyle(stage, position) === style);
 const indexOf = (stage, member) =>
 	stage.offset == null && stage.size === 1 && stage.suffix !== '' ? '' : `[${member - (stage.offset ?? 0)}]`;
 export const memberName = (stage, member) => stage.name + indexOf(stage, member);

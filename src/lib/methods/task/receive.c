@@ -277,7 +277,7 @@ static int
 read_ended_sources(struct check *check, const char *id)
 {
 	struct zkq_call *call = check->sources.call;
-	const int error = sources_read(&check->sources, 0, id, false);
+	const int error = sources_read(&check->sources, 0, id, NEED_FILES);
 
 	if (error != ZKQ_ENOENT)
 		return error;
@@ -392,7 +392,7 @@ check_earlier_stage(struct check *check, const char *retry_of, const char *wante
 
 	int error = select_sources(check, retry_of, numbers.text);
 	if (error == ZKQ_OK)
-		error = sources_read(&check->sources, 0, retry_of, true);
+		error = sources_read(&check->sources, 0, retry_of, NEED_ANY_END);
 	if (error == ZKQ_OK && check->check_files)
 		return check->check_files(&check->sources);
 	return error;

@@ -97,6 +97,18 @@ put_dependencies(json_t *stage, const char *key, json_t *stages, const char *num
 			add_value(indices, json_integer((json_int_t)other_index));
 }
 
+/* Adds the indices of the earlier stages that have one of the labels, if there are any. */
+static void
+put_optional_sources(json_t *stage, const json_t *stages, const json_t *labels)
+{
+	EACH_ITEM (index, json_object_get(stage, "after_any")) {
+		const json_t *source = json_array_get(stages, (size_t)json_integer_value(index));
+
+		if (contains_string(labels, get_string_or(source, "name", "")))
+			json_array_append(ensure_array(stage, "receive_optional"), index);
+	}
+}
+
 /* Single tasks that differ only in their command or their worker form one stage. */
 static bool
 is_alike(const json_t *one, const json_t *other)
@@ -127,6 +139,7 @@ add_stage(struct job_view *view, const json_t *given, const char *job_name)
 		put_int(stage, "offset", get_int(given, "offset", 0));
 	put_dependencies(stage, "after", view->stages, get_string(task, "needs"));
 	put_dependencies(stage, "after_any", view->stages, get_string(task, "needs_any"));
+	put_optional_sources(stage, view->stages, json_object_get(task, "receive_optional"));
 	if (get_string(task, "on") && !get_bool(given, "expand"))
 		put_value(stage, "workers", json_array());
 	return stage;

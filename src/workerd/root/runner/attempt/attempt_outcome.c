@@ -252,6 +252,16 @@ attempt_outcome_fail_download(struct attempt *attempt, enum end_reason reason, c
 	log_warning("task %s: %s", attempt->id, attempt->outcome.reason);
 }
 
+void
+attempt_outcome_skip(struct attempt *attempt, const char *why)
+{
+	char *reason = arena_alloc(&attempt->arena, MANIFEST_MESSAGE_SIZE);
+
+	utf8_copy(why, strlen(why), reason, MANIFEST_MESSAGE_SIZE);
+	attempt_outcome_set(attempt, STATE_SKIPPED, END_DEPENDENCY);
+	attempt->outcome.reason = reason;
+}
+
 /* Marks the attempt as failed because its files or its result file could not be kept, even if its exit code was 0. */
 static void
 fail_return(struct attempt *attempt, const char *reason, bool machine_at_fault)

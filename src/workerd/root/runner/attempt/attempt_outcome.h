@@ -26,6 +26,8 @@ void attempt_outcome_refuse_errno(struct attempt *attempt, enum spawn_stage stag
 void attempt_outcome_fail_unpacking(struct attempt *attempt, const struct transfer_report *report);
 /* Sets the outcome after a failed download. reason is END_INPUT_LOST or END_INPUT_UNAVAILABLE; why is copied. */
 void attempt_outcome_fail_download(struct attempt *attempt, enum end_reason reason, const char *why);
+/* Sets the outcome of a member whose optional source has not succeeded. why is copied. */
+void attempt_outcome_skip(struct attempt *attempt, const char *why);
 
 /* ---- attempts whose processes have ended; call these in this order ---- */
 
