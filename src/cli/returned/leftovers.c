@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/timestamp.h"
 #include "cli/common/cli.h"
 #include "cli/returned/path_list.h"
 #include "cli/returned/snapshot.h"
@@ -19,7 +20,8 @@
 
 struct remaining {
 	bool spares_top; /* the pattern says nothing about the other files of the current directory */
-	struct path_list paths;
+	struct timespec submitted;
+	struct path_list old, new; /* the files from before the submission, and the others */
 };
 
 static struct {
@@ -80,17 +82,29 @@ check_remaining(void *context, int parent, const char *name, const char *path, c
 	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path) || confine_is_trash(name))
 		return false;
 	char *shown = xasprintf("%s%s", path, S_ISDIR(file->st_mode) ? "/" : "");
+	const bool is_new = timestamp_compare(file->st_ctim, remaining->submitted) > 0;
 
-	path_list_add(&remaining->paths, shown);
+	path_list_add(is_new ? &remaining->new : &remaining->old, shown);
 	free(shown);
 	path_set_add(&state.known, path);
 	return false;
 }
 
-void
-leftovers_report(void)
+static void
+warn_about_remaining(struct path_list *paths, const char *advice)
 {
-	struct remaining remaining = { 0 };
+	const size_t count = path_list_count(paths);
+
+	if (count)
+		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s; %s",
+		    count, count == 1 ? " remains" : "s remain", count == 1 ? "is" : "are", paths->text, advice);
+	path_list_clear(paths);
+}
+
+void
+leftovers_report(struct timespec submitted)
+{
+	struct remaining remaining = { .submitted = submitted };
 	const char *pattern;
 	const json_t *value;
 	int wildcards = 0;
@@ -100,12 +114,7 @@ leftovers_report(void)
 		if (!strpbrk(pattern, "*?[") || ++wildcards <= WILDCARDS_MAX)
 			walk_pattern(pattern, check_remaining, &remaining);
 	}
-	const size_t count = path_list_count(&remaining.paths);
-
-	if (count)
-		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s; "
-			    "check for leftovers from an earlier run",
-		    count, count == 1 ? " remains" : "s remain", count == 1 ? "is" : "are", remaining.paths.text);
-	path_list_clear(&remaining.paths);
+	warn_about_remaining(&remaining.old, "check for leftovers from an earlier run");
+	warn_about_remaining(&remaining.new, "added or changed here after the submission");
 	json_object_clear(state.patterns);
 }

@@ -10,5 +10,8 @@
 
 /* Records the patterns and the paths of an applied delivery. */
 void leftovers_record(const struct delivery *delivery);
-/* Searches the recorded patterns, warns about what has not been named before, and forgets the patterns. */
-void leftovers_report(void);
+/*
+ * Searches the recorded patterns, warns about what has not been named before, and forgets the patterns. submitted is
+ * the time at which the sent files were read. A file that has changed since then is not called a leftover.
+ */
+void leftovers_report(struct timespec submitted);
