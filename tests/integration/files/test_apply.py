@@ -91,7 +91,10 @@ class Apply(unittest.TestCase):
             self.refuse(client, "cannot be combined", option, job, code=64)
         for operand in job + "[1]", member:
             self.refuse(client, "takes a whole task or job", operand, code=64)
-        self.refuse(self.new_client("a"), "not submitted it from this directory", "--trust-file", job)
+        self.refuse(self.new_client("a"), "no note that you have submitted it from", "--trust-file", job)
+        streamed = client.zkq("submit", "--stream=-", text='{"argv": ["touch", "b"], "return": ["b"]}\n').stdout.strip()
+        client.zkq("wait", streamed)
+        self.refuse(client, "(--stream, Python and zkq 1.0 leave none)", streamed)
         # Retention marks a segment before it removes results.
         for _ in range(2):
             self.cluster.client.set(os.path.dirname(self.cluster.result_path(member)), b"{}")
