@@ -9,6 +9,7 @@
 
 #include "lib/methods/store/attach.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -231,13 +232,29 @@ struct selection {
 	uint32_t member_count;
 };
 
+/* Returns whether the request allows a member's file to be missing, and it is. Adds it to the reply in that case. */
+static bool
+skip_missing(const struct selection *selection, struct arena *scratch, const char *path)
+{
+	struct zkq_call *call = selection->packing->call;
+	const char *directory = selection->path.directory ? selection->path.directory : ".";
+	struct stat file;
+
+	if (!get_bool(call->request, "allow_missing") || !utf8_ok(path, strlen(path)))
+		return false;
+	if (lstat(arena_printf(scratch, "%s/%s", directory, path), &file) == 0 || errno != ENOENT)
+		return false;
+	add_string(ensure_array(call->reply, "missing"), path);
+	return true;
+}
+
 static bool
 add_member_paths(void *context, struct arena *scratch, uint32_t number, const struct task_spec *spec)
 {
 	struct selection *selection = context;
 	struct packing *packing = selection->packing;
 
-	(void)scratch, (void)number;
+	(void)number;
 	selection->member_count++;
 	for (const char *const *path = spec->send_each; *path; path++) {
 		if (!path_is_below(*path))
@@ -248,6 +265,8 @@ add_member_paths(void *context, struct arena *scratch, uint32_t number, const st
 		if (json_object_get(selection->seen, *path))
 			continue;
 		json_object_set_new_nocheck(selection->seen, *path, json_true());
+		if (skip_missing(selection, scratch, *path))
+			continue;
 		selection->path.path = arena_string(&packing->call->arena, *path);
 		add_path(packing, &selection->path);
 	}
@@ -621,6 +640,7 @@ const struct method method_task_attach = {
 		{ "stdin_fd", PARAM_INTEGER, .max = INT_MAX },
 		{ "exclude", .type = PARAM_ARRAY },
 		{ "member", .type = PARAM_OBJECT },
+		{ "allow_missing", PARAM_BOOLEAN, .console = true },
 		{ "manifest", .type = PARAM_BOOLEAN },
 		{ "progress", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
