@@ -28,6 +28,7 @@ layer_new(const char *directory)
 	*layer = (struct layer){ .fields = json_object(),
 		.local = json_object(),
 		.starts = json_object(),
+		.sources = json_object(),
 		.cleared = json_object(),
 		.locations = json_object(),
 		.directory = xstrdup(directory),
@@ -44,6 +45,7 @@ layer_copy(const struct layer *layer)
 	json_object_update(copy->fields, layer->fields);
 	json_object_update(copy->local, layer->local);
 	json_object_update(copy->starts, layer->starts);
+	json_object_update(copy->sources, layer->sources);
 	json_object_update(copy->cleared, layer->cleared);
 	json_object_update(copy->locations, layer->locations);
 	copy->labels = json_incref(layer->labels);

@@ -19,6 +19,7 @@ struct layer {
 	json_t *fields;     /* members of zkq-task(5), which only zkq_merge() combines with those of other layers */
 	json_t *local;      /* by option, an array of the arguments that the client interprets; see local_options.h */
 	json_t *starts;     /* for LAYER_STARTS and "receive", arrays of the arguments as they are written */
+	json_t *sources;    /* for each word of receive or receive-each that is no id, such as "last": its id */
 	json_t *cleared;    /* the set of options that the layer removes from the weaker layers of its file */
 	json_t *locations;  /* by option, "FILE, line N", or "" for the command line; the key "" is the whole layer */
 	json_t *labels;     /* for a stage, the labels of all stages; otherwise NULL */
