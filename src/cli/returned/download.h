@@ -14,6 +14,7 @@ struct download_options {
 	const char *subdirectory; /* the one below it that receives the files, or NULL */
 	bool force;               /* replace files, unless the task has not succeeded */
 	bool spares_inputs;       /* the job has not succeeded, so its input stays as it is for a retry */
+	const char *whole_id;     /* of the task or job, if all of it is fetched and it has succeeded; otherwise NULL */
 };
 
 /*
