@@ -215,7 +215,9 @@ class GiveUp(unittest.TestCase):
         """The no-op is skipped at first. Only --from makes the stage run after all."""
         user, zkq = self.user, self.zkq
         user.fail_pipeline(CHAIN, "a")
-        self.assertIn("1 of them did not fail", zkq("retry", "--wait", "--skip=b", "last", code=1).stderr)
+        self.assertIn(
+            "1 of the given-up members did not fail", zkq("retry", "--wait", "--skip=b", "last", code=1).stderr
+        )
         user.repair("a")
         self.assertEqual(zkq("retry", "--follow", "last").stdout, "c ran\n")
         self.assertEqual(zkq("retry", "--follow", "--from=c", "last").stdout, "c ran\n")
@@ -336,7 +338,9 @@ class GiveUp(unittest.TestCase):
     @stories.slow
     def test_members_that_have_not_failed_are_counted_without_a_terminal(self):
         self.zkq("run", "-q", "--array=1-20", "-j1", "--max-fails=0", "--shell", "test {} != 2", code=1)
-        self.assertIn("18 of them did not fail", self.zkq("retry", "--wait", "--skip=[*]", "last").stderr)
+        messages = self.zkq("retry", "--wait", "--skip=[*]", "last").stderr
+        self.assertIn("18 of the given-up members did not fail", messages)
+        self.assertEqual(messages.count("[2-20]"), 1, messages)
         self.assertEqual(self.user.given_up(), ["[%d]" % index for index in range(2, 21)])
 
     def test_members_that_have_not_failed_need_a_confirmation(self):

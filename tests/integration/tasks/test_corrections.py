@@ -483,7 +483,7 @@ class Corrections(unittest.TestCase):
             code=1,
         )
         zkq("retry", "-w", "-eTRY=1", "--keep-results", "last", code=1)
-        self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "--keep-results", "last").stderr)
+        self.assertIn("zkq get --apply last", zkq("retry", "-w", "-eTRY=2", "--keep-results", "last").stderr)
         expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]
         zkq("get", "--directory={}", "last")
         self.assertEqual([self.client.read("%d/out" % number) for number in range(1, 6)], expected)
