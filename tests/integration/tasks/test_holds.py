@@ -156,3 +156,30 @@ class Holds(unittest.TestCase):
             self.assertEqual(cluster.zkq("release", one).returncode, 0)
             self.assertEqual(cluster.result(one)["state"], "done")
             cluster.judge([one, free])
+
+    def test_retry_obeys_requests_that_a_cancellation_has_overtaken(self):
+        """Without a leader, the requests pile up, and the next leader applies the cancellation first."""
+        with Cluster(session_s=stories.SESSION_S) as cluster:
+            # The options of the submission, the request, and the state of the retry.
+            rows = [
+                ([], "hold %s", "held"),
+                (["--hold"], "release %s", "waiting"),
+                ([], "update --start-at=1d %s", "delayed"),
+                (["--start-at=1d"], "update --start-at=now %s", "waiting"),
+                (["--array=1"], "hold %s", "held"),
+                (["--array=1"], "hold %s[1]", "held"),
+            ]
+            first = cluster.dispatcher("d1")
+            cluster.ready(0)
+            tasks = [cluster.zkq("submit", *options, "true").stdout.strip() for options, _, _ in rows]
+            first.kill()
+            cluster.wait(lambda: not cluster.candidates(), 20, "its session is over")
+            for task, (_, request, _) in zip(tasks, rows):
+                self.assertEqual(cluster.zkq(*(request % task).split()).returncode, 75, request)
+            cluster.zkq("cancel", *tasks)
+            cluster.dispatcher("d2")
+            for task, (_, request, state) in zip(tasks, rows):
+                self.assertEqual(cluster.result(task)["state"], "cancelled")
+                retry = cluster.zkq("retry", task).stdout.strip() + request.partition("%s")[2]
+                shown = json.loads(cluster.zkq("show", "--json", retry).stdout)["items"][0]
+                self.assertEqual(shown["state"], state, request)

@@ -408,6 +408,30 @@ class Alerts(unittest.TestCase):
             self.assertEqual([event["id"] for post in to.posts for event in post["events"]], [failed, retry])
             cluster.audit()
 
+    def test_manual_run_with_its_own_values_recovers(self):
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to)
+            client = Client(cluster, "user")
+            rows = {"variables": ["-e", "REGION=eu", "variables"], "arguments": ["arguments", "--", "eu"]}
+            script = 'echo "$@"; test -e ' + client.path("fixed")
+            for name, arguments in rows.items():
+                client.zkq("cron", "set", name, *daily(2), *targets, "--shell", script)
+                client.zkq("cron", "run", "--wait", *arguments, code=1)
+
+            def await_events(*kinds):
+                def list_schedules():
+                    return {
+                        one["schedule"] for post in list(to.posts) for one in post["events"] if one["event"] in kinds
+                    }
+
+                cluster.wait(lambda: list_schedules() == rows.keys(), 120, "the event " + " or ".join(kinds))
+
+            await_events("failing", "ended")
+            client.write("fixed", "")
+            for arguments in rows.values():
+                client.zkq("cron", "run", "--wait", *arguments)
+            await_events("recovered")
+
     def test_failed_job_and_its_failed_hook(self):
         with Receivers() as to, Cluster() as cluster:
             job = self.zkq(
