@@ -10,8 +10,8 @@ import dataclasses
 import itertools
 
 # command takes a tree, and returns what it writes, in which None deletes a path; or it returns None if it fails.
-# It returns NOTHING_TO_DO if it exits with the code of its skip-on.
-Task = collections.namedtuple("Task", "name command send returns receive")
+# It returns NOTHING_TO_DO if it exits with the code of its skip-on. With is_optional, receive is receive-optional.
+Task = collections.namedtuple("Task", "name command send returns receive is_optional")
 NOTHING_TO_DO = "nothing to do"
 Done = collections.namedtuple("Done", "task sent result submitted")
 Write = collections.namedtuple("Write", "task submitted contents")
@@ -23,6 +23,7 @@ CONFLICT = "4: the user has changed a file that the task has written"
 RECREATED = "6: a deleted file was created with the path of one that an earlier command has sent"
 OTHER_VERSION = "7: a received file was made from another version than the sent one"
 REMOVED = "7: a kept result writes or passes on a sent file that the user has removed"
+WITHHELD = "7: a removed file may be an old one of a task that was given up or had nothing to do"
 DIFFERS = "8: get may not replace a file"
 
 
@@ -122,6 +123,7 @@ class Run:
         self.sent = {task.name: select(self.sendable, task.send) for task in tasks}
         self.inputs = [path for task in tasks for path in task.send]
         self.received = {name for task in tasks for name in task.receive}
+        self.given_up, self.skipped = set(), set()
         self.refusal = None
 
     def is_changed(self, name):
@@ -129,6 +131,7 @@ class Run:
 
     def give_up(self, names):
         """These tasks count as done, without a result."""
+        self.given_up = set(names)
         self.tasks = [task for task in self.tasks if task.name not in names]
         self.sent = {task.name: self.sent[task.name] for task in self.tasks}
 
@@ -143,14 +146,15 @@ class Run:
 
     def execute(self):
         """Returns whether the job succeeds."""
-        skipped = set()
+        skipped = self.skipped
         for task in self.tasks:
-            if skipped & set(task.receive):
+            needed = [name for name in task.receive if not task.is_optional or name not in skipped | self.given_up]
+            if skipped & set(needed):
                 skipped.add(task.name)
-            if task.name in self.done or not self.done.keys() >= set(task.receive):
+            if task.name in self.done or not self.done.keys() >= set(needed):
                 continue
             try:
-                sources = [self.done[name] for name in task.receive]
+                sources = [self.done[name] for name in needed]
                 done = execute(task, self.sent[task.name], sources, self.directory.now)
             except Refused as error:
                 self.refusal = str(error)
@@ -168,12 +172,13 @@ class Run:
         """Returns the contents that this command has sent to a task, or to the sources whose change it passes on."""
         found = [self.sent.get(task.name, {}).get(path)]
         if version.base is not None or version.contents is None:
-            found += [self.find_sent(self.done[name].task, path, version) for name in task.receive]
+            tasks = {one.name: one for one in [*self.tasks, *(done.task for done in self.done.values())]}
+            found += [self.find_sent(tasks[name], path, version) for name in task.receive if name in tasks]
         return next((contents for contents in found if contents is not None), None)
 
     def was_sent_earlier(self, task, path):
         """Returns whether an earlier command has sent a path to a source of the task."""
-        sources = [self.done[name] for name in task.receive if name not in self.sent]
+        sources = [self.done[name] for name in task.receive if name not in {*self.sent, *self.given_up}]
         return any(path in source.sent or self.was_sent_earlier(source.task, path) for source in sources)
 
     def check_edits(self, path, version, sent, local):  # 4, 7
@@ -202,9 +207,13 @@ class Run:
         is_written = any(path in done.result and done.result[path].writes for done in self.list_final())
         return self.may_restore(task, path, self.before) and not is_written
 
+    def withholds(self, path):  # 7
+        return self.given_up or any(covers(task.returns, path) for task in self.tasks if task.name in self.skipped)
+
     def plan(self, done, files, delivered):
-        """Returns what a result writes. delivered has the versions of the results before it."""
-        writes = {}
+        """Returns what a result writes, and the paths that it does not restore. delivered has the versions of the
+        results before it."""
+        writes, withheld = {}, []
         for path, version in done.result.items():
             earlier, local = delivered.get(path), files.get(path)
             sent = self.find_sent(done.task, path, version)
@@ -212,7 +221,10 @@ class Run:
                 continue
             if not version.writes:
                 if local is None and self.restores(done.task, path):
-                    writes[path] = version.contents
+                    if self.withholds(path):
+                        withheld.append(path)
+                    else:
+                        writes[path] = version.contents
                 continue
             if version.contents is None and sent is None and version.base is None:  # 5
                 if self.was_sent_earlier(done.task, path):
@@ -223,16 +235,18 @@ class Run:
             if not earlier or earlier.contents != local:
                 self.check_edits(path, version, sent, local)
             writes[path] = version.contents
-        return writes
+        return writes, withheld
 
     def write_back(self, results, has_succeeded):
         directory, delivered, refusal = copy.deepcopy(self.directory), {}, self.refusal
         for done in results:
             try:
-                writes = self.plan(done, directory.files, delivered)
+                writes, withheld = self.plan(done, directory.files, delivered)
             except Refused as error:
                 refusal = str(error)
                 continue
+            if withheld:
+                refusal = WITHHELD
             for path, contents in writes.items():  # 6
                 if contents is None or directory.files.get(path) and not contents:
                     directory.trash.append((path, directory.files[path]))

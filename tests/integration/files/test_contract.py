@@ -64,6 +64,7 @@ def cases():
             "operations": st.lists(operation, min_size=1, max_size=2),
             "send": st.sampled_from([["."], ["."], ["in"], ["in"], [], []]),
             "return": st.sampled_from([["."], ["."], ["."], ["in"], ["out"], ["in", "out"]]),
+            "is_optional": st.sampled_from([False, False, True]),  # its sources are in receive-optional
         }
     )
     return st.fixed_dictionaries(
@@ -77,6 +78,7 @@ def cases():
             "empty": st.sampled_from([None, None, None, "s0", "s1", "s2"]),  # the stage that has nothing to do today
             "follows": st.booleans(),
             "force": st.booleans(),
+            "cleans": st.booleans(),  # the user removes all outputs before a retry
             "edits": st.lists(st.tuples(st.sampled_from(["append", "append", "remove", "move"]), paths), max_size=2),
         }
     )
@@ -125,6 +127,9 @@ class Story:
             DIRECTORIES | {path: "old-%s\n" % path for path in PATHS if path not in case["missing"]}
         )
         self.edits = [(kind, *paths, "user%d" % number) for number, (kind, paths) in enumerate(case["edits"])]
+        self.cleans = case["cleans"] and case["mode"] in ("retry", "keep", "skip")
+        if self.cleans:
+            self.edits += [("remove", path, path, "") for path in OUTPUTS]
         self.done, self.scripts, self.ids = {}, {}, {}
         self.tasks = [self.make_task(number, sources) for number, sources in enumerate(SHAPES[case["shape"]])]
         for name in "in", "out":
@@ -145,13 +150,20 @@ class Story:
         empty = self.trial.directory / ("empty-" + name)
         self.scripts[name] += "; test ! -e %s || exit 99" % empty
         returns = self.case["tasks"][0 if self.case["mode"] == "get" else number]["return"]
+        # Only a file that is sent, and returned by another pattern than ".", can be restored.
+        if self.cleans and returns == ["."]:
+            spec, returns = {**spec, "send": ["."]}, ["in", "out"]
 
         def command(tree):
             if broken.exists():
                 return None
             return contract.NOTHING_TO_DO if empty.exists() else perform(operations, tree)
 
-        return contract.Task(name, command, spec["send"], returns, ["s%d" % source for source in sources])
+        names = ["s%d" % source for source in sources]
+        is_optional = bool(names) and spec["is_optional"] and self.case["mode"] != "receive"
+        if is_optional:
+            self.trial.note("receive-optional")
+        return contract.Task(name, command, spec["send"], returns, names, is_optional)
 
     def describe(self, tasks, edits=()):
         """Returns the arguments that submit the tasks. A command that precedes them stands in for the user."""
@@ -171,7 +183,7 @@ class Story:
                 "shell": self.scripts[task.name],
                 "send": task.send,
                 "return": task.returns,
-                "receive": task.receive,
+                "receive-optional" if task.is_optional else "receive": task.receive,
                 "after": ["user"] * bool(edits),
                 "skip-on": 99 * (task.name == self.case["empty"]),
             }
@@ -266,7 +278,7 @@ class Story:
         if not self.start_to_fail() or len(self.tasks) == 1:
             return
         for task in self.tasks:
-            names += [task.name] * bool(set(task.receive) & set(names))
+            names += [task.name] * bool(set(task.receive) & set(names) and not task.is_optional)
         self.edit()
         options = ["--skip=" + name for name in names]
         self.follow(["retry", "--follow", *options, "last"], self.tasks, given_up=names, stored=first)
@@ -315,13 +327,39 @@ def run_case(trial, case):
     Story(trial, case).play()
 
 
-@randomized.needs_hypothesis
+def make_cleaning_case(shape, mode, empty, returns):
+    """The user removes the outputs after s2 has failed. returns is that of s1, and the others return all outputs."""
+    task = {"operations": [("make", None)], "send": ["."], "return": ["out"], "is_optional": True}
+    case = {"shape": shape, "mode": mode, "empty": empty, "tasks": [task, {**task, "return": returns}, task]}
+    return {**case, "missing": [], "yesterday": False, "broken": 2, "follows": True, "cleans": True, "edits": []}
+
+
+def start_cluster(cluster):
+    cluster.log_level = "warning"
+    cluster.environment["LC_ALL"] = "C"
+    cluster.dispatcher("d1")
+    cluster.worker("w1", 3)
+    cluster.ready(1).store(extra=["--log-level=info"])
+
+
 class Contract(unittest.TestCase):
+    def test_removals_beside_tasks_without_a_result(self):
+        """Few random cases have these combinations."""
+        rows = [
+            (("parallel", "skip", None, ["out"]), [contract.WITHHELD]),
+            (("parallel", "retry", "s1", ["out"]), [contract.WITHHELD]),
+            (("join", "retry", "s1", ["."]), [contract.WITHHELD]),
+            (("join", "retry", "s1", ["in"]), []),
+        ]
+        with Cluster() as cluster:
+            start_cluster(cluster)
+            for number, (arguments, refusals) in enumerate(rows):
+                trial = randomized.Trial(cluster, number)
+                run_case(trial, make_cleaning_case(*arguments))
+                self.assertEqual(trial.refusals, refusals, arguments)
+
+    @randomized.needs_hypothesis
     def test_stories(self):
         with Cluster() as cluster:
-            cluster.log_level = "warning"
-            cluster.environment["LC_ALL"] = "C"
-            cluster.dispatcher("d1")
-            cluster.worker("w1", 3)
-            cluster.ready(1).store(extra=["--log-level=info"])
+            start_cluster(cluster)
             randomized.check(cluster, cases(), run_case, cases=30, all_cases=1000, refused_max=REFUSED_MAX)

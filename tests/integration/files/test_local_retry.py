@@ -286,12 +286,37 @@ class Round:
     def give_up(self, failure):
         """Gives up the failed member of an array. The reference is then a local run for the other items."""
         self.trial.note("given up, with " + self.case["gives_up"])
+        removed = self.remove_files_of_member(failure) if failure["cleans"] else []
         del self.items[failure["item"]]
         words = ["retry", "--skip=[%d]" % (failure["item"] + 1), "last"]
         if self.case["gives_up"] == "follow":
-            return self.zkq(*words, "--follow")
+            return self.check_withheld(self.zkq(*words, "--follow"), removed)
         self.zkq(*words, "--wait")
         return self.zkq("get", "--apply", "last")
+
+    def remove_files_of_member(self, failure):
+        """Removes the old output of a failed member, and its input if that is damaged. Returns their names."""
+        names = ["out/%d.csv.txt" % failure["item"]] + [self.items[failure["item"]]] * (failure["cause"] == "input")
+        names = [name for name in names if (self.original / name).exists()]
+        for top, name in itertools.product([self.local, self.original], names):
+            self.trial.note("removal beside a given-up member")
+            (top / name).unlink()
+        return names
+
+    def check_withheld(self, done, removed):
+        """The command fails if it leaves out a removed file that another member has returned as a possible output.
+        Apart from that, its files must be those of a success, so this returns it as one."""
+        patterns = [one for one in self.patterns if one not in (".", "*")]
+        sent = [name for name in removed if matches(name, [self.send]) and not matches(name, self.excluded)]
+        withheld = sorted(name for name in sent if matches(name, patterns))
+        message = re.search(r"not restored: ([^;]*);", done.stderr)
+        if not message and done.returncode != 0:
+            return done
+        if sorted(message[1].split(", ") if message else []) != withheld or withheld and done.returncode != 125:
+            raise Wrong("the files that were not restored are not reported", withheld)
+        if message and "are incomplete" not in done.stderr:
+            done.returncode = 0
+        return done
 
     def repair_given_up(self, failure):
         """Corrects the member that was given up, and runs it after all. The reference again covers all items."""
