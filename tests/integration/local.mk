@@ -141,6 +141,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_arrays.py \
 	%D%/jobs/test_give_up.py \
 	%D%/jobs/test_ids.py \
+	%D%/jobs/test_receive_optional.py \
 	%D%/jobs/test_rolling.py \
 	%D%/jobs/test_skip_on.py \
 	%D%/jobs/test_stage_names.py \
@@ -239,6 +240,7 @@ EXTRA_DIST += \
 	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
 	%D%/versions/test_placement.py \
+	%D%/versions/test_receive_optional.py \
 	%D%/versions/test_self_service.py \
 	%D%/versions/test_skip_on.py \
 	%D%/versions/test_stored_jobs.py \

@@ -143,6 +143,13 @@ START_TEST(mistakes_in_a_graph_are_refused)
 		{ "'array':'0-2','receive_each':['parts']", "same indexes" },
 		{ "'final':true,'receive':['default.0.aaaaaaaaaaaa']", "contradicts final" },
 		{ "'receive':['default.0.aaaaaaaaaaaa']", "no such task" },
+		{ "'receive_optional':['plain']", "plain returns no files" },
+		{ "'receive_optional':['default.0.aaaaaaaaaaaa']", "takes only labels" },
+		{ "'receive_optional':['parts'],'final':true", "also runs after a failure" },
+		{ "'receive_optional':['parts'],'receive':['parts']", "is also in receive;" },
+		{ "'receive_optional':['parts'],'after':['parts']", "is also in after;" },
+		{ "'receive_optional':['parts'],'after_any':['parts']", "is also in after_any;" },
+		{ "'receive_optional':['parts'],'array':'1-2'", "no error" },
 		{ FROM_PARTS, "is set by zkq" },
 		{ "'items':['a','b','c'],'receive_each':['parts']", "no error" },
 		{ "'final':true,'receive':['parts']", "no error" },
@@ -231,6 +238,8 @@ START_TEST(only_optional_sources_may_have_failed)
 	end_members(&job, "3", STATE_TIMEOUT, 0);
 	check_contains(find(job.name, FROM_PARTS), "has not succeeded");
 	ck_assert_str_eq(find(job.name, "'receive_stages':[{'numbers':'1-3','optional':true}]"), "3 with 6 bytes");
+	check_contains(find(job.name, "'receive_stages':[{'numbers':'2-3','may_be_empty':true}]"),
+	    "member 3 of its job did not succeed");
 	check_contains(find("other.0.aaaaaaaaaaaa", FROM_PARTS), "not a task of queue default");
 }
 END_TEST

@@ -82,6 +82,13 @@ stages:
   merge: {receive: convert, shell: 'cat *.b'}
 """
 
+OPTIONAL = """
+stages:
+  main: {shell: touch a, return: a}
+  extra: {shell: exit 99, skip-on: 99, return: b}
+  merge: {receive: main, receive-optional: extra, shell: ls}
+"""
+
 
 def fail_a_part(cluster):
     """Starts the cluster, and returns the id of a failed run of the schedule "parts", which "mart" follows."""
@@ -93,6 +100,14 @@ def fail_a_part(cluster):
     run = zkq(cluster, "cron", "run", "parts", "--date=2025-01-01").strip()
     cluster.result(run, 120)
     return run
+
+
+def run_optional_branch(cluster):
+    """Starts the cluster, and returns the id of a job whose optional branch had nothing to do."""
+    start(cluster)
+    path = pathlib.Path(cluster.folder, "optional.yaml")
+    path.write_text(OPTIONAL, encoding="ascii")
+    return zkq(cluster, "submit", "--wait", "--file=%s" % path).strip()
 
 
 def fail_last_night(cluster, pace=0):
@@ -151,6 +166,13 @@ class Jobs(unittest.TestCase):
             self.assertRegex(zkq(cluster, "queue", "list", "-o", "name,waiting,running"), r"default +36 +4\n")
             members = zkq(cluster, "status", job + "[601-640]")
             self.assertEqual((members.count("RUNNING"), "ASSIGNED" in members), (4, True))
+
+    def test_edge_of_an_optional_source(self):
+        """It is dashed, and must not look like that of after-any. A successful job has only the outline left."""
+        with open_console(run_optional_branch) as (_, job, page):
+            page.visit("/job/" + job, "dashed line: also runs if there was nothing to do")
+            self.assertEqual([len(page.texts(".graph .edge" + style)) for style in ("", ".dashed")], [2, 1])
+            self.assertNotIn("dotted line", page.text("main"))
 
     @stories.slow
     def test_give_up(self):
