@@ -83,6 +83,44 @@ class Apply(unittest.TestCase):
             subprocess.run(["sh", "-c", edit], cwd=client.directory, check=True)
             self.refuse(client, "changed both here and by the task", "last")
 
+    def test_edits_of_hidden_files_stay_visible_to_make(self):
+        """The task stands in for the user. Only the hidden files that were sent count, and none in .git."""
+        for edited, counts in (
+            (".config", True),
+            ("src/.deps/sub/a", True),
+            (".git/index", False),
+            ("src/.git/index", False),
+            (".main.c.swp", False),
+            ("src/.deps/sub/new", False),
+            (".cache/a", False),
+        ):
+            for options in ["--apply"], []:
+                with self.subTest(edited=edited, options=options):
+                    client = self.new_client(".config", "src/.deps/sub/a", ".git/index", "src/.git/index", ".cache/a")
+                    script = "echo edit >%s; touch app" % client.path(edited)
+                    client.submit("--wait", "--send=.", "--exclude=.cache", "--return=app", "--shell", script)
+                    done = client.zkq("get", *options, "last")
+                    is_older = os.stat(client.path("app")).st_mtime_ns < os.stat(client.path(edited)).st_mtime_ns
+                    self.assertEqual(("1 input file: " + edited in done.stderr, is_older), (counts, counts))
+
+    def test_hidden_file_of_a_retry_and_of_another_directory(self):
+        client = self.new_client("ci/.config")
+        fixed = client.directory + ".fixed"
+        client.write("ci/p.yaml", "send: .\nreturn: app\nshell: test -e %s; touch app\n" % fixed)
+        client.zkq("submit", "--wait", "ci/p.yaml", code=1)
+        pathlib.Path(fixed).touch()
+        client.write("ci/.config", "edited")
+        advice = client.zkq("retry", "--wait", "last").stderr.rpartition(": zkq ")[2].split()
+        self.assertEqual(advice, ["get", "--apply", "last"])
+        self.assertIn("1 input file: ci/.config", client.zkq(*advice).stderr)
+
+    def test_plain_get_proposes_it_where_it_works(self):
+        for options in [], ["--array=1"]:
+            client = self.new_client("a")
+            task = client.submit("--wait", *options, *IN_PLACE, "printf + >>a")
+            self.assertNotIn("--apply", self.new_client("a").zkq("get", task, code=1).stderr)
+            self.assertIn("'zkq get --apply %s'" % task, client.zkq("get", "last", code=1).stderr)
+
     def test_wrong_arguments(self):
         client = self.new_client("a")
         job = client.submit("--wait", "--array=1-2", *IN_PLACE, "touch {}")

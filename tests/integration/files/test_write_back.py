@@ -624,7 +624,6 @@ class WriteBack(unittest.TestCase):
         client.write("data", "corrected")
         done = client.zkq("retry", "--reread", "--keep-results", "-f", "last", code=125)
         self.assertIn("data was changed both", done.stderr)
-        self.assertIn("the files of first were passed on", done.stderr)
         self.assertEqual(client.read("data"), "corrected")
 
     def test_empty_list_sends_nothing(self):
@@ -727,6 +726,67 @@ stages:
             self.assertIn("1 sent file that you have since removed: out/1;", done.stderr)
             client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
+
+    def test_old_files_of_a_member_without_a_result_are_not_restored(self):
+        """Stage "all" returns the whole directory. The retry that gives up "own" is continued by a plain one."""
+        text = """send: out
+stages:
+  all: {shell: test -e %s, return: out}
+  check: {shell: exit %d, skip-on: 99}
+  own: {after: check, items: [a, b], shell: 'false {}', return: 'out/{}'}
+"""
+        for code, named, restored in (99, "out/a/old", {"kept": "out/kept"}), (0, "out/a/old, out/kept", {}):
+            client = self.new_client("out/a/old", "out/kept")
+            fixed = client.directory + ".fixed"
+            client.write("p.yaml", text % (fixed, code))
+            client.zkq("run", "p.yaml", code=1)
+            if code == 0:
+                client.zkq("retry", "--wait", "--skip=own", "last", code=1)
+            pathlib.Path(fixed).touch()
+            shutil.rmtree(client.path("out"))
+            done = client.zkq("retry", "-qf", "last", code=125)
+            self.assertIn(" not restored: %s;" % named, done.stderr)
+            self.assertEqual(read_files(client.path("out")), restored)
+            self.assertFalse(os.path.exists(client.path("out/a")))
+            client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+            self.assertEqual(sorted(read_files(client.path("out"))), ["a/old", "kept"])
+
+    def test_only_a_given_up_member_may_lack_its_file(self):
+        client = self.new_client("in/1", "in/2", "in/3")
+        options = ["--array=1-3", "--send=in/{}", "--return={}.out", "--shell", "grep -e 1 -e fixed in/{} >{}.out"]
+        client.zkq("submit", "--wait", *options, code=1)
+        os.unlink(client.path("in/2"))
+        for skip in [], ["--skip=[3]"]:
+            self.assertIn("cannot read in/2", client.zkq("retry", "--reread", *skip, "last", code=66).stderr)
+        client.zkq("retry", "--wait", "--reread", "--skip=[2]", "last", code=1)
+        client.write("in/3", "fixed")
+        client.zkq("retry", "--follow", "--reread", "last")
+        self.assertEqual(sorted(read_files(client.directory)), ["1.out", "3.out", "in/1", "in/3"])
+        self.assertIn("cannot read in/2", client.zkq("retry", "--rerun-changed", "last", code=66).stderr)
+
+    def test_new_file_is_no_leftover(self):
+        for commands in ["run"], ["submit", "get --apply last"]:
+            client = self.new_client("inbox/a", "out/old")
+            script = "touch %s; rm inbox/a; mkdir out" % client.path("inbox/new")
+            options = ["--wait"] * (len(commands) > 1) + ["--send=inbox", "--return=inbox", "--return=out"]
+            done = client.zkq(commands[0], *options, "--shell", script)
+            if commands[1:]:
+                done = client.zkq(*commands[1].split())
+            self.assertIn(": out/old; check for leftovers", done.stderr)
+            self.assertIn(": inbox/new; added or changed here after the submission", done.stderr)
+
+    def test_first_proposal_does_not_process_own_results_again(self):
+        client = self.new_client("1", "2")
+        client.write(
+            "p.yaml",
+            "stages:\n  a: {array: 1-2, send: '{}', return: '{}', shell: 'printf + >>{}'}\n"
+            "  b: {after: a, shell: touch b, return: b}\n  c: {receive: b, shell: ls}\n",
+        )
+        self.assertNotIn("passed on", client.zkq("run", "p.yaml").stderr)
+        refusal = client.zkq("retry", "--follow", "--from=c", "last", code=125).stderr
+        done = client.zkq(*shlex.split(re.search(": zkq (retry .*)", refusal)[1]), "--verbose")
+        self.assertEqual(client.read("1"), "1+")
+        self.assertIn("the files of b were passed on", done.stderr)
 
     def test_old_output_does_not_take_the_place_of_a_refused_one(self):
         """Member 2 returns all of out, including the old version of the file that member 1 has written."""
@@ -892,6 +952,33 @@ stages:
             client.zkq("retry", "--reread", "--no-deps", "--dry-run", "last")
             client.write(name, original.replace("false", "true"))
             client.zkq("retry", "--reread", "--wait", "last")
+
+    def test_reread_refuses_another_source(self):
+        """A name may stand for a retry of the original source, but not for a new submission."""
+        for number, (field, word) in enumerate(
+            [("receive", "last"), ("receive-each", "last"), ("receive", "%(other)s,last[1]"), ("receive", "%(name)s")]
+        ):
+            client, name = self.new_client(), "source%d" % number
+            submit = ["--wait", "--name=" + name, "--array=1", "--return=v", "--shell"]
+            other = client.submit("--wait", "--return=w", "touch", "w")
+            source = client.submit(*submit, "echo intended >v")
+            text = "%s: '%s'\narray: 1\nshell: cat v; false\n"
+            client.write("p.yaml", text % (field, word % {"other": other, "name": name}))
+            job = client.zkq("submit", "--wait", "p.yaml", code=1).stdout.strip()
+            if "name" in word:
+                source = client.zkq("retry", "--wait", "--from=" + name, source).stdout.strip()
+                job = client.zkq("retry", "--wait", "--reread", job, code=1).stdout.strip()
+            client.submit(*submit, "echo unrelated >v")
+            self.assertIn("instead of " + source, client.zkq("retry", "--reread", job, code=1).stderr)
+            client.write("p.yaml", text % (field, source))
+            self.assertEqual(client.zkq("retry", "--follow", "--reread", job, code=1).stdout, "intended\n")
+
+    def test_reread_explains_a_misplaced_directive(self):
+        client = self.new_client()
+        client.write("job.sh", "#!/bin/sh\nfalse\n")
+        client.zkq("run", "--script=job.sh", code=1)
+        client.write("job.sh", "#!/bin/sh\n#ZKQ --hold\n")
+        self.assertIn("'--hold' cannot be used in a script", client.zkq("retry", "--reread", "last", code=64).stderr)
 
     def test_regenerated_file_is_not_taken_for_the_local_one(self):
         client = self.new_client("out/a")
