@@ -48,7 +48,7 @@ manifest_free_entry(struct manifest_entry *entry)
 {
 	free(entry->path);
 	free(entry->link);
-	free(entry->history);
+	free(entry->provenance);
 	free(entry->data);
 	free(entry->source);
 	free(entry->extents);
@@ -82,7 +82,7 @@ manifest_add(struct manifest *manifest, const struct manifest_entry *entry)
 
 	copy.path = xstrdup(entry->path);
 	copy.link = xstrdup(entry->link);
-	copy.history = xstrdup(entry->history);
+	copy.provenance = xstrdup(entry->provenance);
 	copy.source = xstrdup(entry->source);
 	copy.data = entry->data ? xmemdup(entry->data, entry->size) : NULL;
 	copy.extents = entry->extents ? xmemdup(entry->extents, entry->extent_count * sizeof *entry->extents) : NULL;
@@ -115,7 +115,7 @@ manifest_charge(const struct manifest_entry *entry, uint64_t data_bytes, struct 
 	if (!budget->charge)
 		return true;
 	const uint64_t strings =
-	    measure_string(entry->path) + measure_string(entry->link) + measure_string(entry->history);
+	    measure_string(entry->path) + measure_string(entry->link) + measure_string(entry->provenance);
 	const uint64_t bytes = sizeof *entry + strings + entry->extent_count * sizeof *entry->extents + data_bytes;
 	if (!budget->charge(budget->context, ENTRY_COPIES * bytes))
 		return manifest_fail(report, MANIFEST_TOO_LARGE, "the list of files needs too much memory");

@@ -66,30 +66,30 @@ fail_conflict(struct manifest_merge *merge, const struct merged_entry *merged, i
 }
 
 static const char *
-history_of(const struct manifest_entry *entry)
+provenance_of(const struct manifest_entry *entry)
 {
-	return entry->history ? entry->history : "";
+	return entry->provenance ? entry->provenance : "";
 }
 
 static void
-make_mark(const char *text, char mark[HISTORY_MARK_LEN + 1])
+make_mark(const char *text, char mark[PROVENANCE_MARK_LEN + 1])
 {
 	char hex[SHA256_TEXT_SIZE];
 
 	sha256_hex(text, strlen(text), hex);
-	memcpy(mark, hex, HISTORY_MARK_LEN);
-	mark[HISTORY_MARK_LEN] = '\0';
+	memcpy(mark, hex, PROVENANCE_MARK_LEN);
+	mark[PROVENANCE_MARK_LEN] = '\0';
 }
 
 void
-history_mark_task(const char *id, char mark[HISTORY_MARK_LEN + 1])
+provenance_mark_task(const char *id, char mark[PROVENANCE_MARK_LEN + 1])
 {
 	make_mark(id, mark);
 }
 
 /* The mode is left out, because zkq changes that of scripts and of shared files. */
 static void
-mark_version(const struct manifest_entry *version, char mark[HISTORY_MARK_LEN + 1])
+mark_version(const struct manifest_entry *version, char mark[PROVENANCE_MARK_LEN + 1])
 {
 	char *text = xasprintf("%c%s", version->type, version->link ? version->link : version->checksum);
 
@@ -98,73 +98,75 @@ mark_version(const struct manifest_entry *version, char mark[HISTORY_MARK_LEN + 
 }
 
 char *
-history_extend(const struct manifest_entry *given, const char *mark)
+provenance_extend(const struct manifest_entry *given, const char *mark)
 {
-	char version[HISTORY_MARK_LEN + 1];
+	char version[PROVENANCE_MARK_LEN + 1];
 
 	if (!given)
 		return xasprintf(NO_BASE "%s", mark);
 	mark_version(given, version);
 	/* A file from another directory is no base, but later tasks still need to know its version. */
-	if (!given->history && given->flags & ENTRY_EXTERNAL)
+	if (!given->provenance && given->flags & ENTRY_EXTERNAL)
 		return xasprintf(NO_BASE "%s%s%s", mark, version, mark);
-	return xasprintf("%s%s%s", history_of(given), version, mark);
+	return xasprintf("%s%s%s", provenance_of(given), version, mark);
 }
 
 bool
-history_has_base(const struct manifest_entry *entry)
+provenance_has_base(const struct manifest_entry *entry)
 {
-	return strlen(history_of(entry)) > HISTORY_MARK_LEN && !has_prefix(entry->history, NO_BASE);
+	return strlen(provenance_of(entry)) > PROVENANCE_MARK_LEN && !has_prefix(entry->provenance, NO_BASE);
 }
 
 bool
-history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version)
+provenance_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version)
 {
-	const size_t len = strlen(history_of(entry));
-	char mark[HISTORY_MARK_LEN + 1];
+	const size_t len = strlen(provenance_of(entry));
+	char mark[PROVENANCE_MARK_LEN + 1];
 
 	mark_version(version, mark);
-	for (size_t at = 0; at < len; at += 2 * HISTORY_MARK_LEN)
-		if (has_prefix(entry->history + at, mark))
+	for (size_t at = 0; at < len; at += 2 * PROVENANCE_MARK_LEN)
+		if (has_prefix(entry->provenance + at, mark))
 			return true;
 	return false;
 }
 
 bool
-history_is_rewrite(const struct manifest_entry *entry)
+provenance_is_rewrite(const struct manifest_entry *entry)
 {
-	char mark[HISTORY_MARK_LEN + 1];
+	char mark[PROVENANCE_MARK_LEN + 1];
 
 	mark_version(entry, mark);
-	return has_prefix(history_of(entry), mark);
+	return has_prefix(provenance_of(entry), mark);
 }
 
 bool
-history_begins_with(const struct manifest_entry *entry, const char *mark)
+provenance_begins_with(const struct manifest_entry *entry, const char *mark)
 {
-	return strlen(history_of(entry)) > HISTORY_MARK_LEN && has_prefix(entry->history + HISTORY_MARK_LEN, mark);
+	return strlen(provenance_of(entry)) > PROVENANCE_MARK_LEN &&
+	    has_prefix(entry->provenance + PROVENANCE_MARK_LEN, mark);
 }
 
 void
-history_get_first_mark(const struct manifest_entry *entry, char mark[HISTORY_MARK_LEN + 1])
+provenance_get_first_mark(const struct manifest_entry *entry, char mark[PROVENANCE_MARK_LEN + 1])
 {
-	const char *history = history_of(entry);
+	const char *provenance = provenance_of(entry);
 
-	snprintf(mark, HISTORY_MARK_LEN + 1, "%.*s", HISTORY_MARK_LEN, history + strnlen(history, HISTORY_MARK_LEN));
+	snprintf(mark, PROVENANCE_MARK_LEN + 1, "%.*s", PROVENANCE_MARK_LEN,
+	    provenance + strnlen(provenance, PROVENANCE_MARK_LEN));
 }
 
 const char *
-history_get_last_mark(const struct manifest_entry *entry)
+provenance_get_last_mark(const struct manifest_entry *entry)
 {
-	const size_t len = strlen(history_of(entry));
+	const size_t len = strlen(provenance_of(entry));
 
-	return len < HISTORY_MARK_LEN ? "" : entry->history + len - HISTORY_MARK_LEN;
+	return len < PROVENANCE_MARK_LEN ? "" : entry->provenance + len - PROVENANCE_MARK_LEN;
 }
 
 enum entry_order
 manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
-	const char *own = history_of(entry), *others = history_of(other);
+	const char *own = provenance_of(entry), *others = provenance_of(other);
 
 	if (has_prefix(own, others) || has_prefix(others, own) || manifest_same(entry, other) ||
 	    manifest_is_bytecode(entry))
@@ -187,7 +189,7 @@ order_new_entry(const struct manifest_merge *merge, const struct manifest_entry 
 {
 	if (!known)
 		return ORDER_NEWER;
-	if (!entry->history && !known->entry.history && !manifest_same(entry, &known->entry))
+	if (!entry->provenance && !known->entry.provenance && !manifest_same(entry, &known->entry))
 		return merge->submitted_ms < known->submitted_ms ? ORDER_OLDER : ORDER_NEWER;
 	return manifest_merge_order(entry, &known->entry);
 }

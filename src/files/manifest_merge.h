@@ -2,13 +2,14 @@
 /*
  * manifest_merge.h: combines the trees that several tasks have returned, which are called sources.
  *
- * An entry has a history if a task has changed its path. Writing the same contents again is a change, too: the file is
- * then a result, whether or not the user has sent an earlier one. The history has two marks for each of those tasks:
- * one for the version that it was given, and one for the task. The first version is the base, which the user has sent.
+ * An entry has a provenance if a task has changed its path. Writing the same contents again is a change, too: the file
+ * is then a result, whether or not the user has sent an earlier one. The provenance has two marks for each of those
+ * tasks: one for the version that it was given, and one for the task. The first version is the base, which the user has
+ * sent.
  *
- * An entry supersedes another if its history continues the other's, as when its task has received that version, or the
- * other task has left the path alone.
- * Two entries conflict if they differ and neither supersedes the other. If neither has a history, the user has sent
+ * An entry supersedes another if its provenance continues the other's, as when its task has received that version, or
+ * the other task has left the path alone.
+ * Two entries conflict if they differ and neither supersedes the other. If neither has a provenance, the user has sent
  * two versions, as in a correction, and the one that was submitted later wins.
  *
  * The functions may be called from any thread. Those with a report behave as in manifest.h.
@@ -17,7 +18,7 @@
 
 #include "files/manifest.h"
 
-#define HISTORY_MARK_LEN 16 /* hexadecimal digits */
+#define PROVENANCE_MARK_LEN 16 /* hexadecimal digits */
 
 /* Initialize it with zeros. */
 struct manifest_merge {
@@ -35,21 +36,21 @@ enum entry_order {
 };
 
 /* Writes the mark of the task with this id. */
-void history_mark_task(const char *id, char mark[HISTORY_MARK_LEN + 1]);
-/* Returns the new history of a path that the task with this mark has changed. given is its old version, or NULL. */
-char *history_extend(const struct manifest_entry *given, const char *mark);
+void provenance_mark_task(const char *id, char mark[PROVENANCE_MARK_LEN + 1]);
+/* Returns the new provenance of a path that the task with this mark has changed. given is its old version, or NULL. */
+char *provenance_extend(const struct manifest_entry *given, const char *mark);
 /* Returns whether an entry is a change of a file in the sender's directory, as opposed to a new file. */
-bool history_has_base(const struct manifest_entry *entry);
-/* Returns whether a task in the history was given the type, and the contents or target, of this version. */
-bool history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version);
+bool provenance_has_base(const struct manifest_entry *entry);
+/* Returns whether a task in the provenance was given the type, and the contents or target, of this version. */
+bool provenance_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version);
 /* Returns whether an entry has a base with the same contents or target. */
-bool history_is_rewrite(const struct manifest_entry *entry);
+bool provenance_is_rewrite(const struct manifest_entry *entry);
 /* Returns whether the task with this mark was the first to change an entry. */
-bool history_begins_with(const struct manifest_entry *entry, const char *mark);
+bool provenance_begins_with(const struct manifest_entry *entry, const char *mark);
 /* Writes the mark of the first task that has changed an entry, or "". */
-void history_get_first_mark(const struct manifest_entry *entry, char mark[HISTORY_MARK_LEN + 1]);
+void provenance_get_first_mark(const struct manifest_entry *entry, char mark[PROVENANCE_MARK_LEN + 1]);
 /* Returns the borrowed mark of the last task that has changed an entry, or "". */
-const char *history_get_last_mark(const struct manifest_entry *entry);
+const char *provenance_get_last_mark(const struct manifest_entry *entry);
 
 /* Returns how an entry relates to another one with its path. */
 enum entry_order manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other);

@@ -10,7 +10,7 @@
 #define COUNT(rows) ((int)(sizeof(rows) / sizeof *(rows)))
 #define ENTRY(...) \
 	{ \
-		.path = "a", .history = "0123456789abcdef", __VA_ARGS__ \
+		.path = "a", .provenance = "0123456789abcdef", __VA_ARGS__ \
 	}
 
 static const struct manifest_entry entries[] = {
@@ -84,7 +84,7 @@ check_unchanged(struct versions versions, unsigned flags)
 
 	if (returned.type == ENTRY_DELETED || versions.local->type == ENTRY_DELETED || versions.earlier)
 		return;
-	returned.history = NULL;
+	returned.provenance = NULL;
 	returned.flags = flags;
 	versions.returned = &returned;
 	if (rule_write_back(&versions) == DECISION_WRITE)

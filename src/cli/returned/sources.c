@@ -95,7 +95,7 @@ find_in_stages(const struct sources *sources, const char *queue, struct change *
 			return code;
 		if (!entry || entry->flags & unwanted)
 			continue;
-		if (!(entry->flags & ENTRY_MEMBER) || history_has_base(change->entry)) {
+		if (!(entry->flags & ENTRY_MEMBER) || provenance_has_base(change->entry)) {
 			manifest_add(found, entry);
 			break;
 		}
@@ -115,7 +115,7 @@ find_in_inputs(const struct sources *sources, const struct manifest_entry *entry
 	json_object_foreach (sources->inputs, id, inputs) {
 		const bool is_covered = local_inputs_export_covers(inputs, entry->path);
 
-		if (is_covered && history_has_base(entry))
+		if (is_covered && provenance_has_base(entry))
 			return SOURCE_SENT;
 		/* A file that was created in the cluster may be a copy of a sent one, as from an archive. */
 		if (json_is_null(inputs) || (is_covered && permit_may_have_packed(id, entry->path)))
@@ -133,7 +133,7 @@ sources_find_sent(struct delivery *delivery, const char *queue, json_t *stage)
 
 	EACH_CHANGE (change, delivery) {
 		const char *path = change->entry->path;
-		const bool has_base = history_has_base(change->entry);
+		const bool has_base = provenance_has_base(change->entry);
 
 		if (code != 0 || (!has_base && change->entry->type != ENTRY_DELETED) ||
 		    manifest_find(&delivery->sent, path))

@@ -42,10 +42,10 @@ is_processed(const struct manifest_entry *entry, const struct manifest *sent)
 	const struct manifest_entry *version = manifest_find(sent, entry->path);
 
 	if (entry->type == ENTRY_DELETED && !version)
-		return history_has_base(entry);
-	if (!version || !entry->history || history_is_rewrite(entry) || !manifest_may_hold_data(version))
+		return provenance_has_base(entry);
+	if (!version || !entry->provenance || provenance_is_rewrite(entry) || !manifest_may_hold_data(version))
 		return false;
-	return !history_is_based_on(entry, version);
+	return !provenance_is_based_on(entry, version);
 }
 
 static int
