@@ -196,48 +196,48 @@ START_TEST(failures_are_found_without_reading_successes)
 }
 END_TEST
 
-#define HISTORY 1500
+#define RESULT_COUNT 1500
 
-/* Results 0 to HISTORY - 1 end in this order, in two queues. The last one is a straggler of the oldest segment. */
+/* Results 0 to RESULT_COUNT - 1 end in this order, in two queues. The last one is a straggler of the oldest segment. */
 static void
-make_history(void)
+make_many_results(void)
 {
 	make_queue("render", "{\"v\":1}");
-	for (int i = 0; i < HISTORY; i++) {
+	for (int i = 0; i < RESULT_COUNT; i++) {
 		const char *queue = i % 2 ? "render" : "default";
 
 		if (i >= 150 && i % 150 < 2)
 			make("/zkq/queues/%s/done/%d", "", queue, i / 150);
 		agenda_run(&agenda, agenda.now_us + 2000);
-		make_result(queue, i == HISTORY - 1 ? 0 : (uint32_t)i / 150, i, STATE_DONE);
+		make_result(queue, i == RESULT_COUNT - 1 ? 0 : (uint32_t)i / 150, i, STATE_DONE);
 	}
 	reads_sent = 0;
 }
 
 START_TEST(results_are_newest_first_across_queues)
 {
-	make_history();
+	make_many_results();
 	ck_assert_str_eq(list_names("{'scope':'all','count':4}"), "1499 1498 1497 1496");
-	ck_assert_int_eq(get_int(reply, "matching", 0), HISTORY);
-	ck_assert_int_lt(reads_sent, HISTORY / 3);
+	ck_assert_int_eq(get_int(reply, "matching", 0), RESULT_COUNT);
+	ck_assert_int_lt(reads_sent, RESULT_COUNT / 3);
 	ck_assert_int_eq(invoke("task.list", "{'scope':'all'}"), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), HISTORY);
-	for (int i = 0; i < HISTORY; i++)
-		ck_assert_int_eq(atoi(get_string(item_at((size_t)i), "name")), HISTORY - 1 - i);
+	ck_assert_uint_eq(item_count(), RESULT_COUNT);
+	for (int i = 0; i < RESULT_COUNT; i++)
+		ck_assert_int_eq(atoi(get_string(item_at((size_t)i), "name")), RESULT_COUNT - 1 - i);
 	reads_sent = 0;
 	ck_assert_int_eq(invoke("task.list", "{'scope':'all','since':'%s'}", get_string(item_at(199), "ended")),
 	    ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 200);
-	ck_assert_int_lt(reads_sent, HISTORY / 2);
+	ck_assert_int_lt(reads_sent, RESULT_COUNT / 2);
 	ck_assert_str_eq(list_names("{'scope':'all','count':2,'newest_first':false}"), "0 2");
 }
 END_TEST
 
 START_TEST(search_by_name_is_complete_or_reports_the_rest)
 {
-	make_history();
+	make_many_results();
 	ck_assert_str_eq(list_names("{'scope':'all','name':'14*','count':1}"), "1499");
-	ck_assert_int_gt(get_int(reply, "unexamined", 0), HISTORY / 2);
+	ck_assert_int_gt(get_int(reply, "unexamined", 0), RESULT_COUNT / 2);
 	ck_assert_str_eq(list_names("{'scope':'all','name':'0'}"), "0");
 	ck_assert_int_eq(get_int(reply, "unexamined", -1), 0);
 }
@@ -255,7 +255,7 @@ START_TEST(watch_continues_a_search)
 	json_t *request = json_pack("{ss s{ss ss si}}", "method", "task.list", "request", "scope", "all", "name", "0",
 	    "max_examined", 500);
 
-	make_history();
+	make_many_results();
 	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", request, keep_reply, NULL, replies, NULL), ZKQ_OK);
 	for (const int64_t until_ms = link_now_ms() + 10000; link_now_ms() < until_ms;)
 		zkq_dispatch(handle);

@@ -622,7 +622,7 @@ START_TEST(swept_results_free_their_memory)
 }
 END_TEST
 
-/* History has filled the budget before the first job. */
+/* Old results have filled the budget before the first job. */
 START_TEST(largest_jobs_are_complete_one_after_another)
 {
 	const int size = SMALL_BUDGET * 58 / 100 / RESULT_TYPICAL_BYTES;

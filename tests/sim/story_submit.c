@@ -358,7 +358,7 @@ START_TEST(import_into_a_segment_with_stamped_results)
 END_TEST
 
 /* Segment 0 is in use for over an hour. A burst then exceeds the limit, and only its own results are removed. */
-START_TEST(burst_does_not_remove_older_history)
+START_TEST(burst_does_not_remove_older_results)
 {
 	story_conf(&conf);
 	conf.segment_size = 2;
@@ -451,7 +451,7 @@ story_submit(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, segment_rolls_under_a_stale_submitter);
 	tcase_add_test(tcase, import_into_a_segment_with_stamped_results);
-	tcase_add_test(tcase, burst_does_not_remove_older_history);
+	tcase_add_test(tcase, burst_does_not_remove_older_results);
 	tcase_add_test(tcase, labels_are_removed_with_their_results);
 	tcase_add_test(tcase, two_submitters_roll_at_once);
 	tcase_add_loop_test(tcase, failed_submit_is_not_overtaken, 0, 2);

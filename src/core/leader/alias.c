@@ -444,7 +444,7 @@ add_usage(const struct tree *tree, const struct alias *alias, struct alias_usage
 	if (segment)
 		live_bytes = alias->bytes * (int64_t)MIN(segment->task_count, SEGMENT_SIZE) / SEGMENT_SIZE;
 	usage->bytes[ACCOUNT_TASKS] += live_bytes;
-	usage->history_bytes += alias->bytes - live_bytes;
+	usage->ended_bytes += alias->bytes - live_bytes;
 }
 
 /* Updates the usage, and reads the aliases that may have expired. */

@@ -10,7 +10,7 @@
 /* The server memory of a queue's aliases. */
 struct alias_usage {
 	int64_t bytes[ACCOUNTS]; /* those within their minimum lifetime, and those of unfinished tasks */
-	int64_t history_bytes;   /* the others, which go with their results */
+	int64_t ended_bytes;     /* the others, which go with their results */
 	int64_t parent_bytes;
 };
 

@@ -73,7 +73,7 @@ class Jobs(unittest.TestCase):
             client.zkq("cancel", job)
             cluster.result(job, 60)
             self.assertRegex(
-                cluster.zkq("doctor", "-v").stdout, r"--tree-memory=1M in use; the history holds about \d+ results"
+                cluster.zkq("doctor", "-v").stdout, r"--tree-memory=1M in use; there is room for about \d+ results"
             )
 
             cluster.daemons[0].terminate()
