@@ -107,7 +107,7 @@ static const struct {
 	[NODE_LIMIT]          = { CLUSTER, { R,           R,             R } },
 	[NODE_ROSTER]         = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_ROSTER_WORKER]  = { CLUSTER, { R,           R,             R } },
-	[NODE_HISTORY]        = { CLUSTER, { R,           R,             R } },
+	[NODE_ACTIVITY]        = { CLUSTER, { R,           R,             R } },
 	[NODE_HOUR]           = { CLUSTER, { R,           R,             R } },
 };
 /* clang-format on */

@@ -212,7 +212,7 @@ END_TEST
 static int64_t
 step_before(int steps)
 {
-	return link_wall_ms() / HISTORY_STEP_MS * HISTORY_STEP_MS - steps * HISTORY_STEP_MS;
+	return link_wall_ms() / ACTIVITY_STEP_MS * ACTIVITY_STEP_MS - steps * ACTIVITY_STEP_MS;
 }
 
 static void
@@ -226,7 +226,7 @@ put_step(struct node node, int steps_before, const char *queue, int64_t done)
 
 	path_write("/zkq", &node, false, path, sizeof path);
 	ck_assert_int_eq(do_op(node.kind == NODE_HOUR ? OP_CREATE : OP_SET, path,
-			     record_encode(&arena, &(struct record){ .kind = REC_HISTORY, .history = { &step, 1 } },
+			     record_encode(&arena, &(struct record){ .kind = REC_STEPS, .activity = { &step, 1 } },
 				 &len),
 			     0),
 	    RC_OK);
@@ -240,7 +240,7 @@ list_steps(const char *request)
 	return members_of(json_object_get(reply, "steps"), "done open partial");
 }
 
-START_TEST(history_omits_unknown_steps_and_adds_the_open_one)
+START_TEST(activity_omits_unknown_steps_and_adds_the_open_one)
 {
 	make("/zkq/assign/w1.aaaaaaaa",
 	    "{\"lost_after\":30,\"r\":1,\"slots\":1,\"low\":0,"
@@ -249,15 +249,15 @@ START_TEST(history_omits_unknown_steps_and_adds_the_open_one)
 	ck_assert_int_eq(get_int(reply, "failed", 0), 2);
 	ck_assert(!get_bool(reply, "partial"));
 	put_step(node_hour(step_before(200)), 200, "default", 1);
-	put_step(node_hour(step_before(20)), 20, HISTORY_OTHER_QUEUES, 7);
+	put_step(node_hour(step_before(20)), 20, ACTIVITY_OTHER_QUEUES, 7);
 	put_step(node_hour(step_before(1)), 1, "default", 5);
-	put_step(node_plain(NODE_HISTORY), 0, "default", 26);
+	put_step(node_plain(NODE_ACTIVITY), 0, "default", 26);
 	ck_assert_str_eq(list_steps("{}"), "7:-:- 5:-:- 4:true:-");
 	ck_assert_int_eq(get_int(reply, "done", 0), 16);
 	ck_assert(get_bool(reply, "partial"));
 	ck_assert_str_eq(list_steps("{'queue':'default'}"), "0:-:true 5:-:- 4:true:-");
 	/* A worker has left, and has taken its totals along. */
-	put_step(node_plain(NODE_HISTORY), 0, "default", 100);
+	put_step(node_plain(NODE_ACTIVITY), 0, "default", 100);
 	ck_assert_str_eq(list_steps("{'period_seconds':600}"), "5:-:- 0:true:true");
 	ck_assert_int_eq(invoke("cluster.history", "{'queue':'other'}"), ZKQ_ENOQUEUE);
 }
@@ -270,5 +270,5 @@ main(void)
 	    a_closed_segment_is_read_once_but_retries_are_noticed,
 	    attempts_that_succeed_elsewhere_point_to_their_worker, an_invalid_worker_name_is_not_proposed_for_a_drain,
 	    a_watch_reads_no_successes, concurrent_watches_request_each_result_once,
-	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, history_omits_unknown_steps_and_adds_the_open_one);
+	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, activity_omits_unknown_steps_and_adds_the_open_one);
 }

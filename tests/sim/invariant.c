@@ -1749,7 +1749,7 @@ is_structure(enum node_kind kind)
 	case NODE_DRAIN:
 	case NODE_LIMITS:
 	case NODE_ROSTER:
-	case NODE_HISTORY:
+	case NODE_ACTIVITY:
 	case NODE_QUEUE:
 	case NODE_CLASSES:
 	case NODE_INBOX:

@@ -86,6 +86,7 @@ endif
 	%D%/ledger.c %D%/ledger.h \
 	%D%/starvation.c %D%/starvation.h \
 	%D%/story.c %D%/story.h \
+	%D%/story_activity.c \
 	%D%/story_after.c \
 	%D%/story_archive.c \
 	%D%/story_bridge.c \
@@ -94,7 +95,6 @@ endif
 	%D%/story_flood.c \
 	%D%/story_following.c \
 	%D%/story_health.c \
-	%D%/story_history.c \
 	%D%/story_hold.c \
 	%D%/story_hook.c \
 	%D%/story_job.c \

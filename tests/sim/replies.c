@@ -171,7 +171,7 @@ node_word(enum node_kind kind)
 		[NODE_DRAIN_WORKER] = "drain-worker",
 		[NODE_ROSTER] = "roster",
 		[NODE_ROSTER_WORKER] = "roster-worker",
-		[NODE_HISTORY] = "history",
+		[NODE_ACTIVITY] = "history",
 		[NODE_HOUR] = "hour",
 		[NODE_LIMITS] = "limits",
 		[NODE_LIMIT] = "limit",

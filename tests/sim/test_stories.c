@@ -26,7 +26,7 @@ Suite *story_later(void);
 Suite *story_after(void);
 Suite *story_move(void);
 Suite *story_pinned(void);
-Suite *story_history(void);
+Suite *story_activity(void);
 Suite *story_retention(void);
 Suite *story_budget(void);
 Suite *story_archive(void);
@@ -76,7 +76,7 @@ main(void)
 	srunner_add_suite(runner, story_after());
 	srunner_add_suite(runner, story_move());
 	srunner_add_suite(runner, story_pinned());
-	srunner_add_suite(runner, story_history());
+	srunner_add_suite(runner, story_activity());
 	srunner_add_suite(runner, story_retention());
 	srunner_add_suite(runner, story_budget());
 	srunner_add_suite(runner, story_flood());

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "core/leader/activity.h"
 #include "core/leader/admit.h"
 #include "core/leader/alias.h"
 #include "core/leader/archive.h"
@@ -19,7 +20,6 @@
 #include "core/leader/create_task.h"
 #include "core/leader/dependency.h"
 #include "core/leader/fence.h"
-#include "core/leader/history.h"
 #include "core/leader/hold_off.h"
 #include "core/leader/job.h"
 #include "core/leader/memory_budget.h"
@@ -49,7 +49,7 @@ struct rules {
 	struct checkpoint_rule checkpoint;
 	struct dependency_rule dependency;
 	struct fence_rule fence;
-	struct history_rule history;
+	struct activity_rule activity;
 	struct hold_off_rule hold_off;
 	struct job_rule job;
 	struct memory_budget_rule memory_budget;

@@ -26,7 +26,7 @@ struct node
 tree_part(int part)
 {
 	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_ASSIGN, NODE_QUEUES,
-		NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY, NODE_STORE };
+		NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_ACTIVITY, NODE_STORE };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < TREE_PARTS);

@@ -59,8 +59,8 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 	queue->counts.skipped += now->skipped - skipped;
 	queue->counts.done += now->done - done;
 	queue->counts.failed += now->failed - failed;
-	queue->activity.done = history_add(queue->activity.done, now->done - done);
-	queue->activity.failed = history_add(queue->activity.failed,
+	queue->activity.done = activity_add(queue->activity.done, now->done - done);
+	queue->activity.failed = activity_add(queue->activity.failed,
 	    now->failed - failed - (now->cancelled - (before ? before->cancelled : 0)));
 	tree->last_end_wall_ms = tree->wall_ms;
 }

@@ -16,8 +16,8 @@ void counters_report(struct tree *tree, struct worker *worker, const struct rec_
 void counters_end(struct tree *tree, uint64_t *count);
 
 /*
- * These functions maintain queue.activity, the task counts for the current ten-minute interval of the history
- * (core/leader/history.c).
+ * These functions maintain queue.activity, the task counts for the current ten-minute interval of the activity
+ * (core/leader/activity.c).
  */
 /* Counts a task, not a job, that the leader has ended as a failure. */
 void counters_failed(struct queue *queue);

@@ -209,7 +209,7 @@ function slotChart(history, current, waitingForSlots) {
 			picture.add('area', box(left, BASE, right - left, y(slots_used) - BASE));
 			picture.add('capacity', `${adjoins ? 'L' : 'M'}${left} ${y(slots) - 0.5}H${right}`);
 		}
-		if (!steps.length) picture.label(T.noHistory, page.width / 2, BASE - 12, null, 'middle');
+		if (!steps.length) picture.label(T.noActivity, page.width / 2, BASE - 12, null, 'middle');
 		picture.add('edge', horizontal(0, page.width, BASE + 0.5));
 		picture.label(T.task.slots(top), 0, 25);
 		axis.drawLabels(picture, BASE + 17);

@@ -134,7 +134,7 @@ record_kind_of(enum node_kind kind)
 	case NODE_REQUEST:
 		return REC_REQUEST;
 	case NODE_HOUR:
-		return REC_HISTORY;
+		return REC_STEPS;
 	case NODE_HOOK:
 		return REC_HOOK;
 	case NODE_JOB:

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.c: records the activity of the cluster in the znodes R/history/<hour>, for display only.
+ * activity.c: records the activity of the cluster in the znodes R/history/<hour>, for display only.
  *
- * Activity is counted in intervals of HISTORY_STEP_MS, called steps. When a step ends, the leader reads the record of
+ * Activity is counted in intervals of ACTIVITY_STEP_MS, called steps. When a step ends, the leader reads the record of
  * its hour, and appends the step unless the record has it already. After any failure it starts again with the read. So
  * a step is written at most once, and is never changed.
  *
@@ -21,12 +21,12 @@
 #include "core/tree/worker.h"
 
 #define SAMPLE_MS 10000      /* interval for sampling slot usage; each sample visits every worker */
-#define WRITE_PAUSE_MS 10000 /* retry delay after a failed write; the history is not urgent */
+#define WRITE_PAUSE_MS 10000 /* retry delay after a failed write; the record is not urgent */
 
 static int64_t
 step_start(int64_t time_ms)
 {
-	return time_ms - time_ms % HISTORY_STEP_MS;
+	return time_ms - time_ms % ACTIVITY_STEP_MS;
 }
 
 static struct rec_step
@@ -55,27 +55,27 @@ find_queue(const struct rec_step *step, const char *queue)
 }
 
 /*
- * Sums the workers' counters of ended tasks per queue. With more than HISTORY_TOTALS_MAX queues, returns a zeroed
+ * Sums the workers' counters of ended tasks per queue. With more than ACTIVITY_TOTALS_MAX queues, returns a zeroed
  * struct.
  */
 static struct rec_step
 sum_reports(struct dispatcher *d, struct arena *arena)
 {
-	struct rec_activity *queues = arena_alloc(arena, HISTORY_TOTALS_MAX * sizeof *queues);
-	struct rec_step totals = { .start_ms = d->rules.history.start_ms, .queues = queues };
+	struct rec_activity *queues = arena_alloc(arena, ACTIVITY_TOTALS_MAX * sizeof *queues);
+	struct rec_step totals = { .start_ms = d->rules.activity.start_ms, .queues = queues };
 
 	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		for (int i = 0; i < worker->tally_count; i++) {
 			const struct tally *tally = &worker->tallies[i];
 			const int at = find_queue(&totals, tally->queue);
 
-			if (at == HISTORY_TOTALS_MAX)
+			if (at == ACTIVITY_TOTALS_MAX)
 				return (struct rec_step){ 0 };
 			if (at == totals.queue_count)
 				queues[totals.queue_count++] =
 				    (struct rec_activity){ .queue = arena_string(arena, tally->queue) };
-			queues[at].done = history_add(queues[at].done, tally->done);
-			queues[at].failed = history_add(queues[at].failed, tally->failed - tally->cancelled);
+			queues[at].done = activity_add(queues[at].done, tally->done);
+			queues[at].failed = activity_add(queues[at].failed, tally->failed - tally->cancelled);
 		}
 	return totals;
 }
@@ -86,8 +86,8 @@ set_totals(struct dispatcher *d, struct txn *txn, const struct rec_step *totals)
 	struct rec_step *copy = arena_alloc(&d->plan->arena, sizeof *copy);
 
 	*copy = copy_step(&d->plan->arena, totals);
-	txn_set(txn, node_plain(NODE_HISTORY), ANY_VERSION,
-	    &(struct record){ .kind = REC_HISTORY, .history = { copy, 1 } });
+	txn_set(txn, node_plain(NODE_ACTIVITY), ANY_VERSION,
+	    &(struct record){ .kind = REC_STEPS, .activity = { copy, 1 } });
 }
 
 /* ---- taking over ---- */
@@ -103,13 +103,13 @@ on_totals_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	const struct rec_step now = sum_reports(d, &d->plan->arena);
 
 	read_free(tree, read);
-	d->rules.history.busy = false;
+	d->rules.activity.busy = false;
 	if (reply->rc != RC_OK)
 		return;
 	const struct rec_step stored =
-	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
-	if (stored.start_ms != d->rules.history.start_ms) {
-		set_totals(d, txn_new(d, "history", NULL, NULL), &now);
+	    activity_totals(reply->bad ? NULL : &reply->record.activity, reply->stat.version, reply->stat.ctime_ms);
+	if (stored.start_ms != d->rules.activity.start_ms) {
+		set_totals(d, txn_new(d, "activity", NULL, NULL), &now);
 		return;
 	}
 	for (int i = 0; i < now.queue_count; i++) {
@@ -132,10 +132,10 @@ sample_slots(struct dispatcher *d)
 	struct dispatcher_view view;
 
 	dispatcher_view(d, &view);
-	d->rules.history.sample_ms = d->now_ms + SAMPLE_MS;
-	d->rules.history.samples++;
-	d->rules.history.slots_sum += (int64_t)view.slots;
-	d->rules.history.taken_sum += (int64_t)view.slots_used;
+	d->rules.activity.sample_ms = d->now_ms + SAMPLE_MS;
+	d->rules.activity.samples++;
+	d->rules.activity.slots_sum += (int64_t)view.slots;
+	d->rules.activity.taken_sum += (int64_t)view.slots_used;
 }
 
 static int64_t
@@ -157,7 +157,7 @@ compare_activities(const void *a, const void *b)
 
 /*
  * Moves the activity counters of the queues into step, and resets them. Idle queues are left out, and those beyond the
- * HISTORY_QUEUES_MAX busiest are merged into one entry.
+ * ACTIVITY_QUEUES_MAX busiest are merged into one entry.
  */
 static void
 collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
@@ -172,10 +172,10 @@ collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
 		count += weight_of(&queues[count]) > 0;
 	}
 	qsort(queues, (size_t)count, sizeof *queues, compare_activities);
-	for (; count > HISTORY_QUEUES_MAX + 1; count--) {
-		struct rec_activity *rest = &queues[HISTORY_QUEUES_MAX];
+	for (; count > ACTIVITY_QUEUES_MAX + 1; count--) {
+		struct rec_activity *rest = &queues[ACTIVITY_QUEUES_MAX];
 
-		rest->queue = HISTORY_OTHER_QUEUES;
+		rest->queue = ACTIVITY_OTHER_QUEUES;
 		rest->submitted += queues[count - 1].submitted;
 		rest->done += queues[count - 1].done;
 		rest->failed += queues[count - 1].failed;
@@ -187,27 +187,27 @@ collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
 
 /*
  * Ends the current interval, marks it for writing, and begins the one at next_ms. If the previous interval is still
- * unwritten, it is dropped and leaves a gap in the history.
+ * unwritten, it is dropped and leaves a gap in the record.
  */
 static void
 end_step(struct dispatcher *d, int64_t next_ms)
 {
-	struct history_rule *history = &d->rules.history;
-	const bool skipped = next_ms != history->start_ms + HISTORY_STEP_MS;
+	struct activity_rule *activity = &d->rules.activity;
+	const bool skipped = next_ms != activity->start_ms + ACTIVITY_STEP_MS;
 
-	arena_reset(&history->arena);
-	history->ended = (struct rec_step){
-		.start_ms = history->start_ms,
-		.partial = history->taken_over || skipped,
-		.slots = (history->slots_sum + history->samples / 2) / history->samples,
-		.slots_used = (double)history->taken_sum / (double)history->samples,
+	arena_reset(&activity->arena);
+	activity->ended = (struct rec_step){
+		.start_ms = activity->start_ms,
+		.partial = activity->taken_over || skipped,
+		.slots = (activity->slots_sum + activity->samples / 2) / activity->samples,
+		.slots_used = (double)activity->taken_sum / (double)activity->samples,
 	};
-	collect_queues(d, &history->arena, &history->ended);
-	history->start_ms = next_ms;
-	history->totals = sum_reports(d, &history->arena);
-	history->taken_over = skipped;
-	history->unwritten = true;
-	history->samples = history->slots_sum = history->taken_sum = 0;
+	collect_queues(d, &activity->arena, &activity->ended);
+	activity->start_ms = next_ms;
+	activity->totals = sum_reports(d, &activity->arena);
+	activity->taken_over = skipped;
+	activity->unwritten = true;
+	activity->samples = activity->slots_sum = activity->taken_sum = 0;
 }
 
 /* ---- writing ---- */
@@ -219,8 +219,8 @@ compare_hours(const void *a, const void *b)
 }
 
 /*
- * Deletes the oldest hours beyond HISTORY_HOURS_KEPT. The limit is a number of znodes and not an age, so that a wrong
- * clock cannot delete the history.
+ * Deletes the oldest hours beyond ACTIVITY_HOURS_KEPT. The limit is a number of znodes and not an age, so that a wrong
+ * clock cannot delete them all.
  */
 static void
 on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -234,8 +234,8 @@ on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 			hours[count++] = reply->children[i].hour;
 	qsort(hours, (size_t)count, sizeof *hours, compare_hours);
 	/* Only one hour is added at a time, so deleting up to two each time eventually removes any excess. */
-	for (int i = 0; i < count - HISTORY_HOURS_KEPT && i < 2; i++)
-		txn_delete(txn_new(tree->leader, "history", NULL, NULL), node_hour(hours[i] * HOUR_MS), ANY_VERSION);
+	for (int i = 0; i < count - ACTIVITY_HOURS_KEPT && i < 2; i++)
+		txn_delete(txn_new(tree->leader, "activity", NULL, NULL), node_hour(hours[i] * HOUR_MS), ANY_VERSION);
 }
 
 /*
@@ -245,77 +245,77 @@ on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 static void
 on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
-	d->rules.history.busy = false;
-	d->rules.history.not_before_ms = reply->rc == RC_OK ? 0 : d->now_ms + WRITE_PAUSE_MS;
+	d->rules.activity.busy = false;
+	d->rules.activity.not_before_ms = reply->rc == RC_OK ? 0 : d->now_ms + WRITE_PAUSE_MS;
 	if (reply->rc == RC_OK && txn->flag)
-		read_start(d->tree, REQ_LIST, node_plain(NODE_HISTORY), REC_NONE, false, on_hours_listed, NULL);
+		read_start(d->tree, REQ_LIST, node_plain(NODE_ACTIVITY), REC_NONE, false, on_hours_listed, NULL);
 }
 
 static void
 on_hour_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct dispatcher *d = tree->leader;
-	struct history_rule *history = &d->rules.history;
-	const struct node hour = node_hour(history->ended.start_ms);
+	struct activity_rule *activity = &d->rules.activity;
+	const struct node hour = node_hour(activity->ended.start_ms);
 	const bool usable = hour.hour == read->node.hour && (reply->rc == RC_OK || reply->rc == RC_NONODE);
-	const int count = reply->rc == RC_OK && !reply->bad ? reply->record.history.step_count : 0;
+	const int count = reply->rc == RC_OK && !reply->bad ? reply->record.activity.step_count : 0;
 	struct rec_step *steps = arena_alloc(&d->plan->arena, (size_t)(count + 1) * sizeof *steps);
 
 	read_free(tree, read);
 	for (int i = 0; usable && i < count; i++) {
-		steps[i] = copy_step(&d->plan->arena, &reply->record.history.steps[i]);
-		if (steps[i].start_ms >= history->ended.start_ms || count == HISTORY_STEPS)
-			history->unwritten = false;
+		steps[i] = copy_step(&d->plan->arena, &reply->record.activity.steps[i]);
+		if (steps[i].start_ms >= activity->ended.start_ms || count == ACTIVITY_STEPS)
+			activity->unwritten = false;
 	}
-	history->busy = usable && history->unwritten;
-	history->not_before_ms = d->now_ms + WRITE_PAUSE_MS;
-	if (!history->busy)
+	activity->busy = usable && activity->unwritten;
+	activity->not_before_ms = d->now_ms + WRITE_PAUSE_MS;
+	if (!activity->busy)
 		return;
-	steps[count] = copy_step(&d->plan->arena, &history->ended);
-	const struct record record = { .kind = REC_HISTORY, .history = { steps, count + 1 } };
-	struct txn *txn = txn_new(d, "history", on_written, NULL);
+	steps[count] = copy_step(&d->plan->arena, &activity->ended);
+	const struct record record = { .kind = REC_STEPS, .activity = { steps, count + 1 } };
+	struct txn *txn = txn_new(d, "activity", on_written, NULL);
 
 	txn->flag = reply->rc == RC_NONODE;
 	if (txn->flag)
 		txn_create(txn, hour, &record);
 	else
 		txn_set(txn, hour, reply->stat.version, &record);
-	set_totals(d, txn, &history->totals);
+	set_totals(d, txn, &activity->totals);
 }
 
 void
-history_run(struct dispatcher *d)
+activity_run(struct dispatcher *d)
 {
-	struct history_rule *history = &d->rules.history;
+	struct activity_rule *activity = &d->rules.activity;
 	const int64_t server_ms = clock_for_deadlines(d->tree);
 
-	if (!d->tree->ready || !d->rules.fence.number || server_ms < HISTORY_STEP_MS)
+	if (!d->tree->ready || !d->rules.fence.number || server_ms < ACTIVITY_STEP_MS)
 		return;
-	if (!history->start_ms) {
-		history->start_ms = step_start(server_ms);
-		history->taken_over = !d->rules.fence.first;
-		history->busy = true;
-		read_start(d->tree, REQ_GET, node_plain(NODE_HISTORY), REC_HISTORY, false, on_totals_read, NULL);
+	if (!activity->start_ms) {
+		activity->start_ms = step_start(server_ms);
+		activity->taken_over = !d->rules.fence.first;
+		activity->busy = true;
+		read_start(d->tree, REQ_GET, node_plain(NODE_ACTIVITY), REC_STEPS, false, on_totals_read, NULL);
 	}
 	/*
 	 * End the interval when its time is over. A clock that was set back does so only if it moved by more than an
 	 * interval.
 	 */
-	if (server_ms >= history->start_ms + HISTORY_STEP_MS || server_ms < history->start_ms - HISTORY_STEP_MS)
+	if (server_ms >= activity->start_ms + ACTIVITY_STEP_MS || server_ms < activity->start_ms - ACTIVITY_STEP_MS)
 		end_step(d, step_start(server_ms));
-	if (!history->samples || d->now_ms >= history->sample_ms)
+	if (!activity->samples || d->now_ms >= activity->sample_ms)
 		sample_slots(d);
-	plan_wake(d->plan, d->now_ms + history->start_ms + HISTORY_STEP_MS - server_ms);
-	if (!history->unwritten || history->busy)
+	plan_wake(d->plan, d->now_ms + activity->start_ms + ACTIVITY_STEP_MS - server_ms);
+	if (!activity->unwritten || activity->busy)
 		return;
-	history->busy = true;
+	activity->busy = true;
 	read_want_at(d->tree,
-	    read_new(d->tree, REQ_GET, node_hour(history->ended.start_ms), REC_HISTORY, false, on_hour_read, NULL),
-	    history->not_before_ms);
+	    read_new(d->tree, REQ_GET, node_hour(activity->ended.start_ms), REC_STEPS, false, on_hour_read, NULL),
+	    activity->not_before_ms);
 }
 
 void
-history_stop(struct dispatcher *d)
+activity_stop(struct dispatcher *d)
 {
-	arena_free(&d->rules.history.arena);
+	arena_free(&d->rules.activity.arena);
 }

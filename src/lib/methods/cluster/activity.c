@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.c: the method cluster.history.
+ * activity.c: the method cluster.history.
  *
  * The leader stores finished steps (time intervals) in one znode for each hour. The unfinished step is computed here,
  * from the totals in the workers' reports. No task is counted in both, and "partial" marks sums that may be too low.
@@ -14,7 +14,7 @@
 #include "lib/handle/method.h"
 #include "lib/handle/snapshot.h"
 
-struct history_reader {
+struct activity_reader {
 	const struct zkq_call *call;
 	const char *queue; /* NULL = all that the caller may read */
 	int64_t since_ms;  /* the start of the first step that is wanted */
@@ -29,7 +29,7 @@ struct history_reader {
 };
 
 static bool
-is_wanted(const struct history_reader *reader, const char *queue)
+is_wanted(const struct activity_reader *reader, const char *queue)
 {
 	if (reader->queue)
 		return strcmp(queue, reader->queue) == 0;
@@ -45,9 +45,9 @@ add_activity(json_t *sums, const struct rec_activity *activity)
 }
 
 static void
-take_step(struct history_reader *reader, const struct rec_step *step)
+take_step(struct activity_reader *reader, const struct rec_step *step)
 {
-	const int64_t position = (step->start_ms - reader->since_ms) / HISTORY_STEP_MS;
+	const int64_t position = (step->start_ms - reader->since_ms) / ACTIVITY_STEP_MS;
 	bool listed = false;
 	bool merged = false;
 
@@ -65,7 +65,7 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 	json_t *object = json_pack("{si si si si}", "submitted", 0, "done", 0, "failed", 0, "waiting", 0);
 
 	for (const struct rec_activity *each = step->queues; each != step->queues + step->queue_count; each++) {
-		merged |= strcmp(each->queue, HISTORY_OTHER_QUEUES) == 0;
+		merged |= strcmp(each->queue, ACTIVITY_OTHER_QUEUES) == 0;
 		if (!is_wanted(reader, each->queue))
 			continue;
 		listed = true;
@@ -83,7 +83,7 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 }
 
 static void
-add_open(struct history_reader *reader, const char *queue, int64_t done, int64_t failed)
+add_open(struct activity_reader *reader, const char *queue, int64_t done, int64_t failed)
 {
 	if (is_wanted(reader, queue))
 		add_activity(ensure_object(reader->open, queue),
@@ -91,10 +91,10 @@ add_open(struct history_reader *reader, const char *queue, int64_t done, int64_t
 }
 
 static void
-take_totals(struct history_reader *reader, const struct zk_reply *reply)
+take_totals(struct activity_reader *reader, const struct zk_reply *reply)
 {
 	const struct rec_step totals =
-	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
+	    activity_totals(reply->bad ? NULL : &reply->record.activity, reply->stat.version, reply->stat.ctime_ms);
 
 	reader->open_ms = totals.start_ms;
 	for (int i = 0; i < totals.queue_count; i++)
@@ -105,28 +105,28 @@ take_totals(struct history_reader *reader, const struct zk_reply *reply)
 static void
 on_record(void *context, const struct zk_reply *reply)
 {
-	struct history_reader *reader = context;
+	struct activity_reader *reader = context;
 	const struct record *record = &reply->record;
 
 	reader->denied |= reply->rc == RC_NOAUTH;
 	if (!has_record(reply))
 		return;
 
-	if (record->kind == REC_HISTORY) {
-		for (int i = 0; i < record->history.step_count; i++)
-			take_step(reader, &record->history.steps[i]);
+	if (record->kind == REC_STEPS) {
+		for (int i = 0; i < record->activity.step_count; i++)
+			take_step(reader, &record->activity.steps[i]);
 	} else if (record->kind == REC_REPORT) {
 		for (int i = 0; i < record->report.counts_count; i++) {
 			const struct queue_count *count = &record->report.counts[i];
 
-			add_open(reader, count->queue, history_add(0, count->done),
-			    history_add(0, count->failed - count->cancelled));
+			add_open(reader, count->queue, activity_add(0, count->done),
+			    activity_add(0, count->failed - count->cancelled));
 		}
 	}
 }
 
 static int
-read_history(struct zkq_call *call, struct history_reader *reader)
+read_activity(struct zkq_call *call, struct activity_reader *reader)
 {
 	const struct zk_reply *root = call_exists(call, node_plain(NODE_ROOT));
 	const struct zk_reply *queue = root;
@@ -134,8 +134,8 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 	if (reader->queue)
 		queue = call_exists(call, node_of_queue(NODE_QUEUE, reader->queue));
 
-	const struct zk_reply *totals = call_get(call, node_plain(NODE_HISTORY), REC_HISTORY);
-	const struct zk_reply *hours = call_list(call, node_plain(NODE_HISTORY));
+	const struct zk_reply *totals = call_get(call, node_plain(NODE_ACTIVITY), REC_STEPS);
+	const struct zk_reply *hours = call_list(call, node_plain(NODE_ACTIVITY));
 	const struct zk_reply *workers = call_list(call, node_plain(NODE_ASSIGN));
 	int error = call_await(call);
 
@@ -150,7 +150,7 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 
 	EACH_CHILD (child, hours, NODE_HOUR)
 		if (child->hour >= reader->since_ms / HOUR_MS)
-			plan_get(&call->plan, 0, 0, *child, REC_HISTORY, false);
+			plan_get(&call->plan, 0, 0, *child, REC_STEPS, false);
 
 	EACH_CHILD (child, workers, NODE_ASSIGNMENT)
 		plan_get(&call->plan, 0, 0, *child, REC_REPORT, false);
@@ -162,7 +162,7 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 
 /* Returns the unfinished step, and adds it to the sums of the queues. */
 static json_t *
-describe_open_step(struct history_reader *reader)
+describe_open_step(struct activity_reader *reader)
 {
 	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0);
 	json_t *sums;
@@ -188,7 +188,7 @@ describe_open_step(struct history_reader *reader)
 }
 
 static void
-describe_steps(struct history_reader *reader, json_t *reply)
+describe_steps(struct activity_reader *reader, json_t *reply)
 {
 	json_t *steps = put_value(reply, "steps", json_array());
 	int64_t expected_ms = 0;
@@ -208,31 +208,31 @@ describe_steps(struct history_reader *reader, json_t *reply)
 		add_int(reply, "failed", get_count(step, "failed"));
 		if (get_bool(step, "partial") || follows_gap)
 			put_bool(reply, "partial", true);
-		expected_ms = get_time(step, "start") + HISTORY_STEP_MS;
+		expected_ms = get_time(step, "start") + ACTIVITY_STEP_MS;
 	}
 
 	if (reader->open_ms < reader->since_ms)
 		put_bool(reply, "partial", true);
-	put_ms(reply, "step_seconds", HISTORY_STEP_MS);
+	put_ms(reply, "step_seconds", ACTIVITY_STEP_MS);
 }
 
 static int
-describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+describe_activity(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
 	const int64_t now_ms = ensemble_clock_now(call->handle);
 	const int64_t since_ms = now_ms - period_ms;
-	struct history_reader reader = { .call = call,
+	struct activity_reader reader = { .call = call,
 		.queue = queue,
-		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
+		.since_ms = since_ms - since_ms % ACTIVITY_STEP_MS,
 		.steps = json_array(),
 		.queues = put_value(reply, "queues", json_object()),
 		.open = json_object() };
 
 	/* The servers' clock may be ahead of this one. */
-	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += HISTORY_STEP_MS)
+	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += ACTIVITY_STEP_MS)
 		add_value(reader.steps, json_null());
 
-	const int error = read_history(call, &reader);
+	const int error = read_activity(call, &reader);
 	describe_steps(&reader, reply);
 	json_decref(reader.steps);
 	json_decref(reader.open);
@@ -240,7 +240,7 @@ describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, js
 }
 
 static int
-run_history(struct zkq_call *call, const json_t *request)
+run_activity(struct zkq_call *call, const json_t *request)
 {
 	struct tree_snapshot turn = { 0 };
 	int error = ZKQ_OK;
@@ -249,7 +249,7 @@ run_history(struct zkq_call *call, const json_t *request)
 	if (call->source != READ_PACED)
 		error = tree_snapshot_reserve(call, &turn);
 	if (error == ZKQ_OK)
-		error = describe_history(call, get_string(request, "queue"),
+		error = describe_activity(call, get_string(request, "queue"),
 		    get_ms(request, "period_seconds", 24 * HOUR_MS), call->reply);
 	tree_snapshot_free(&turn);
 	return error;
@@ -259,11 +259,12 @@ const struct method method_cluster_history = {
 	.name = "cluster.history",
 	.params =
 	    (const struct param[]){
-		{ "period_seconds", PARAM_SECONDS, .min = HISTORY_STEP_MS, .max = (HISTORY_HOURS_KEPT - 1) * HOUR_MS },
+		{ "period_seconds", PARAM_SECONDS, .min = ACTIVITY_STEP_MS,
+		    .max = (ACTIVITY_HOURS_KEPT - 1) * HOUR_MS },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ 0 },
 	    },
-	.run = run_history,
+	.run = run_activity,
 	.reads = true,
 	.console = true,
 };

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.h: records the activity of the cluster in R/history, as counts per "step", an interval of HISTORY_STEP_MS.
+ * activity.h: records the activity of the cluster in R/history, as counts per "step", an interval of ACTIVITY_STEP_MS.
  */
 #pragma once
 
 #include "core/leader/rule.h"
 
-struct history_rule {
+struct activity_rule {
 	/* The current interval: */
 	int64_t start_ms;  /* the start on the servers' clock; 0 = counting has not begun */
 	bool taken_over;   /* this leader has not observed the whole interval, so its counts are partial */
@@ -21,5 +21,5 @@ struct history_rule {
 	int64_t not_before_ms; /* the earliest time of the next attempt to write the ended interval */
 };
 
-void history_run(struct dispatcher *d);
-void history_stop(struct dispatcher *d);
+void activity_run(struct dispatcher *d);
+void activity_stop(struct dispatcher *d);

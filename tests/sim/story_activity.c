@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scenarios of the history that the leader records. */
+/* Scenarios of the activity that the leader records. */
 #include "story.h"
 
 #include <stdio.h>
@@ -33,7 +33,7 @@ add_step(const struct rec_step *step)
 }
 
 static void
-read_history(void)
+read_activity(void)
 {
 	const struct znode *parent = tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/history");
 	struct record record;
@@ -41,10 +41,10 @@ read_history(void)
 
 	memset(&sums, 0, sizeof sums);
 	for (const struct znode *hour = parent->children; hour; hour = hour->next, sums.hours++) {
-		ck_assert(record_decode(&arena, REC_HISTORY, hour->blob->data, hour->blob->len, &record, &why));
-		for (int i = 0; i < record.history.step_count; i++) {
-			ck_assert(i == 0 || record.history.steps[i].start_ms > record.history.steps[i - 1].start_ms);
-			add_step(&record.history.steps[i]);
+		ck_assert(record_decode(&arena, REC_STEPS, hour->blob->data, hour->blob->len, &record, &why));
+		for (int i = 0; i < record.activity.step_count; i++) {
+			ck_assert(i == 0 || record.activity.steps[i].start_ms > record.activity.steps[i - 1].start_ms);
+			add_step(&record.activity.steps[i]);
 		}
 	}
 	arena_reset(&arena);
@@ -55,8 +55,8 @@ static void
 finish_step(void)
 {
 	story_run_ms(story,
-	    HISTORY_STEP_MS - ensemble_time_ms(story_cluster(story)->ensemble) % HISTORY_STEP_MS + 1000);
-	read_history();
+	    ACTIVITY_STEP_MS - ensemble_time_ms(story_cluster(story)->ensemble) % ACTIVITY_STEP_MS + 1000);
+	read_activity();
 }
 
 /* Two workers with two slots each. Tasks take ten seconds. */
@@ -138,7 +138,7 @@ lose_first_write(void *context, struct actor *actor, const struct zk_request *re
 	int *writes = context;
 
 	(void)actor;
-	if (request->kind == REQ_MULTI && strcmp(request->name, "history") == 0 && ++*writes == 1)
+	if (request->kind == REQ_MULTI && strcmp(request->name, "activity") == 0 && ++*writes == 1)
 		mishap->kind = MISHAP_CUT_AFTER;
 }
 
@@ -164,7 +164,7 @@ START_TEST(a_step_names_only_the_busiest_queues)
 	char name[16], path[64];
 
 	begin();
-	for (int i = 0; i < HISTORY_QUEUES_MAX + 5; i++) {
+	for (int i = 0; i < ACTIVITY_QUEUES_MAX + 5; i++) {
 		snprintf(name, sizeof name, "q%d", i);
 		snprintf(path, sizeof path, SIM_ROOT "/queues/%s/inbox/invalid", name);
 		person_create_queue(story_cluster(story), name);
@@ -172,8 +172,8 @@ START_TEST(a_step_names_only_the_busiest_queues)
 		person_make(story_cluster(story), path, "no task");
 	}
 	finish_step();
-	ck_assert_int_eq(sums.most_queues, HISTORY_QUEUES_MAX + 1);
-	ck_assert_int_eq(sums.all.failed, HISTORY_QUEUES_MAX + 5);
+	ck_assert_int_eq(sums.most_queues, ACTIVITY_QUEUES_MAX + 1);
+	ck_assert_int_eq(sums.all.failed, ACTIVITY_QUEUES_MAX + 5);
 	story_leave(story);
 }
 END_TEST
@@ -183,24 +183,24 @@ START_TEST(the_oldest_hours_are_deleted)
 	char path[64];
 
 	begin();
-	for (int i = 0; i < HISTORY_HOURS_KEPT - 1; i++) {
+	for (int i = 0; i < ACTIVITY_HOURS_KEPT - 1; i++) {
 		snprintf(path, sizeof path, SIM_ROOT "/history/1971-01-%02dT%02d", 1 + i / 24, i % 24);
 		person_make(story_cluster(story), path, "{\"v\":1}");
 	}
 	story_run_ms(story, 2 * HOUR_MS);
-	read_history();
-	ck_assert_int_eq(sums.hours, HISTORY_HOURS_KEPT);
-	ck_assert_int_eq(sums.steps, 1 + 2 * HISTORY_STEPS);
+	read_activity();
+	ck_assert_int_eq(sums.hours, ACTIVITY_HOURS_KEPT);
+	ck_assert_int_eq(sums.steps, 1 + 2 * ACTIVITY_STEPS);
 	story_end(story);
 }
 END_TEST
 
-Suite *story_history(void);
+Suite *story_activity(void);
 
 Suite *
-story_history(void)
+story_activity(void)
 {
-	Suite *suite = suite_create("history");
+	Suite *suite = suite_create("activity");
 	TCase *tests = tcase_create("all");
 
 	tcase_set_timeout(tests, 60);
