@@ -224,7 +224,7 @@ EXTRA_DIST += \
 	%D%/tasks/test_cancel.py \
 	%D%/tasks/test_corrections.py \
 	%D%/tasks/test_deferred.py \
-	%D%/tasks/test_history.py \
+	%D%/tasks/test_details.py \
 	%D%/tasks/test_holds.py \
 	%D%/tasks/test_hooks.py \
 	%D%/tasks/test_notify.py \

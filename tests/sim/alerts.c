@@ -33,7 +33,7 @@ struct failure {
 	struct task_id dismissed;
 };
 
-struct history {
+struct schedule_past {
 	int64_t dismissed_ms; /* the last dismissal of any of the schedule's failures */
 	int64_t done_ms;      /* the last success of any of its tries */
 	bool is_alone;        /* the live try has never had another one beside it */
@@ -65,7 +65,7 @@ struct alert_fact {
 	UT_hash_handle hh;
 	union {
 		struct failure failure;
-		struct history history;
+		struct schedule_past past;
 		struct report report;
 		struct pace pace;
 	};
@@ -103,10 +103,10 @@ failure_of(struct check *check, const struct node *task)
 	return &fact_of(check, key)->failure;
 }
 
-static struct history *
-history_of(struct check *check, const char *queue, const char *schedule)
+static struct schedule_past *
+past_of(struct check *check, const char *queue, const char *schedule)
 {
-	return &fact_of(check, arena_printf(&check->arena, "history %s %s", queue, schedule))->history;
+	return &fact_of(check, arena_printf(&check->arena, "past %s %s", queue, schedule))->past;
 }
 
 static struct report *
@@ -159,12 +159,12 @@ static void
 note_cursor(struct check *check, const struct change *change, const struct node *node)
 {
 	const struct rec_cursor new = decode(check, change->blob, REC_CURSOR).cursor;
-	struct history *history = history_of(check, node->queue, node->schedule);
+	struct schedule_past *past = past_of(check, node->queue, node->schedule);
 
 	if (new.live_count != 1)
-		history->is_alone = false;
+		past->is_alone = false;
 	else if (!change->old || !strstr(change->old->data, new.live->id.token))
-		history->is_alone = true;
+		past->is_alone = true;
 }
 
 /* The leader reads the labels once for all tries whose outcomes it records together, so only a lone try is sure. */
@@ -175,7 +175,7 @@ find_dismissal(struct check *check, const struct node *result, struct failure *f
 	    read_record(check, node_schedule(NODE_CURSOR, result->queue, failure->schedule), REC_CURSOR).cursor;
 	struct task_id id;
 
-	if (!history_of(check, result->queue, failure->schedule)->is_alone || table.live_count != 1 ||
+	if (!past_of(check, result->queue, failure->schedule)->is_alone || table.live_count != 1 ||
 	    strcmp(table.live->id.token, result->task.token) != 0)
 		return;
 	for (const struct rec_run *run = table.runs; run < table.runs + table.run_count; run++) {
@@ -198,7 +198,7 @@ note_result(struct check *check, const struct change *change, const struct node 
 	const struct rec_result result = decode(check, change->blob, REC_RESULT).result;
 
 	if (result.schedule && result.outcome.state == STATE_DONE)
-		history_of(check, node->queue, result.schedule)->done_ms = check->txn->time_ms;
+		past_of(check, node->queue, result.schedule)->done_ms = check->txn->time_ms;
 	if (!result.schedule || !task_state_is_failure(result.outcome.state))
 		return;
 	const struct znode *schedule = find_znode(check, node_schedule(NODE_SCHEDULE, node->queue, result.schedule));
@@ -221,7 +221,7 @@ note_dismissal(struct check *check, const struct node *label)
 	const struct failure *failure = failure_of(check, label);
 
 	if (failure->schedule[0])
-		history_of(check, label->queue, failure->schedule)->dismissed_ms = check->txn->time_ms;
+		past_of(check, label->queue, failure->schedule)->dismissed_ms = check->txn->time_ms;
 }
 
 /* ---- reports ---- */
@@ -239,8 +239,8 @@ find_reasons(struct check *check, const char *queue, const struct failure *failu
 {
 	const struct znode *schedule = find_znode(check, node_schedule(NODE_SCHEDULE, queue, failure->schedule));
 	const int64_t now_ms = check->txn->time_ms,
-		      dismissed_ms = history_of(check, queue, failure->schedule)->dismissed_ms;
-	const int64_t done_ms = history_of(check, queue, failure->schedule)->done_ms;
+		      dismissed_ms = past_of(check, queue, failure->schedule)->dismissed_ms;
+	const int64_t done_ms = past_of(check, queue, failure->schedule)->done_ms;
 	const bool is_unchanged = schedule && schedule->stat.mzxid < failure->zxid;
 	struct reasons reasons;
 

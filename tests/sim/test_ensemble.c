@@ -261,7 +261,7 @@ START_TEST(error_codes)
 }
 END_TEST
 
-START_TEST(stat_records_the_history)
+START_TEST(stat_records_the_changes)
 {
 	struct probe a;
 
@@ -637,7 +637,7 @@ main(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, multi_is_all_or_nothing);
 	tcase_add_test(tcase, error_codes);
-	tcase_add_test(tcase, stat_records_the_history);
+	tcase_add_test(tcase, stat_records_the_changes);
 	tcase_add_test(tcase, watches_fire_once_and_before_replies);
 	tcase_add_test(tcase, watches_survive_a_reconnect);
 	tcase_add_test(tcase, silent_session_expires);

@@ -14,7 +14,7 @@
 static struct policy_worker fleet[FLEET_MAX];
 static char names[FLEET_MAX][16];
 static int got[FLEET_MAX];
-static struct policy_history past;
+static struct policy_state past;
 static struct rng rng;
 static const char *near = "";
 

@@ -132,7 +132,7 @@ add_condition_changes(struct dispatcher *d, struct txn *txn, const struct reques
 		txn_delete(txn, condition_node(item->task->conditions, znode), ANY_VERSION);
 	if (!request->retry_record)
 		return;
-	struct record retry = { .kind = REC_RETRY, .retry = *history_of(request->retry_record) };
+	struct record retry = { .kind = REC_RETRY, .retry = *retry_record_get(request->retry_record) };
 	retry.retry.hold = false;
 	txn_set(txn, task_retry_node(item->task), request->version, &retry);
 }

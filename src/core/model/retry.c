@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retry.c: retry and restart decisions, and the history of attempts.
+ * retry.c: retry and restart decisions, and the list of earlier attempts.
  */
 #include "core/model/retry.h"
 
@@ -117,30 +117,30 @@ loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool s
 	return start_matters && class->on_lost == ON_LOST_HOLD ? FATE_HOLD : FATE_REQUEUE;
 }
 
-struct history *
-history_new(const struct rec_retry *retry)
+struct retry_record *
+retry_record_new(const struct rec_retry *retry)
 {
-	struct history *history = xcalloc(1, sizeof *history);
+	struct retry_record *record = xcalloc(1, sizeof *record);
 
 	if (retry)
-		retry_copy(&history->arena, retry, &history->retry);
-	return history;
+		retry_copy(&record->arena, retry, &record->retry);
+	return record;
 }
 
 void
-retry_history_free(struct history *history)
+retry_record_free(struct retry_record *record)
 {
-	if (history)
-		arena_free(&history->arena);
-	free(history);
+	if (record)
+		arena_free(&record->arena);
+	free(record);
 }
 
 const struct rec_retry *
-history_of(const struct history *history)
+retry_record_get(const struct retry_record *record)
 {
 	static const struct rec_retry none;
 
-	return history ? &history->retry : &none;
+	return record ? &record->retry : &none;
 }
 
 static const struct rec_attempt *

@@ -59,16 +59,16 @@ uint32_t loss_crashes(const struct rec_retry *past, bool started);
 bool loss_limit_reached(uint32_t crashes, uint32_t limit);
 
 /* A heap-allocated deep copy of a retry record. */
-struct history {
+struct retry_record {
 	struct arena arena;
 	struct rec_retry retry;
 };
 
-/* Returns a copy of retry, or an empty history if retry is NULL. Release it with retry_history_free(). */
-struct history *history_new(const struct rec_retry *retry);
-void retry_history_free(struct history *history); /* history may be NULL */
-/* Returns the retry record of a history, or an all-zero record if history is NULL. */
-const struct rec_retry *history_of(const struct history *history);
+/* Returns a copy of retry, or an empty record if retry is NULL. Release it with retry_record_free(). */
+struct retry_record *retry_record_new(const struct rec_retry *retry);
+void retry_record_free(struct retry_record *record); /* record may be NULL */
+/* Returns the contents of a record, or all zeros if record is NULL. */
+const struct rec_retry *retry_record_get(const struct retry_record *record);
 /* Copies the record and everything it points to into arena. */
 void retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry *copy);
 void result_copy(struct arena *arena, const struct rec_result *result, struct rec_result *copy);
@@ -85,5 +85,5 @@ void result_set_remark(struct arena *arena, struct rec_result *result, const cha
  */
 void retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt *attempt, const char *error,
     const char *by, int64_t at_wall_ms);
-/* Builds the history entry for an attempt from its outcome. Strings are borrowed. */
+/* Builds the entry for an attempt from its outcome. Strings are borrowed. */
 struct rec_attempt attempt_of(uint32_t number, enum attempt_end end, const char *worker, const struct outcome *outcome);

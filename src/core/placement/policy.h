@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * policy.h: placement policies, which choose among the workers that can take a task. The choice is deterministic, given
- * the workers, their history and the random generator. policy.c and zkq-queue(1) describe each policy.
+ * the workers, their earlier tasks and the random generator. policy.c and zkq-queue(1) describe each policy.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ struct policy_worker {
 	const char *location; /* NULL = none */
 	/* Private to the policies; zero for a new worker: */
 	double credit;   /* weighted: progress towards the worker's next turn, -0.5 to 0.5 */
-	uint64_t served; /* policy_history.served when the worker last got a task; lower = longer ago */
+	uint64_t served; /* policy_state.served when the worker last got a task; lower = longer ago */
 	uint64_t point;  /* hash: position on the ring */
 	/* Valid only between choice_begin() and choice_end(): */
 	int at;
@@ -40,7 +40,7 @@ struct policy_worker {
 };
 
 /* State that persists between choices, initially zero. All queues that share workers must share one instance. */
-struct policy_history {
+struct policy_state {
 	uint64_t served;
 };
 
@@ -49,7 +49,7 @@ struct choice {
 	enum policy policy;
 	struct policy_worker **workers; /* the caller's array, which is reordered */
 	int count;                      /* the first count workers are still candidates */
-	struct policy_history *history;
+	struct policy_state *state;
 	struct rng *rng;
 	double now; /* weighted policy: the rank (virtual time) of the latest selection */
 	/* State of POLICY_HASH (core/placement/hash_ring.h): */
@@ -64,7 +64,7 @@ struct choice {
  * time linear in the number of workers, and each later selection at most logarithmic time.
  */
 void choice_begin(struct choice *choice, enum policy policy, struct policy_worker **workers, int count,
-    const char *near, struct policy_history *past, struct rng *rng);
+    const char *near, struct policy_state *past, struct rng *rng);
 /* Returns the worker for the next task, or NULL if none is left. key is the hash of its affinity key, or 0. */
 struct policy_worker *choice_next(struct choice *choice, uint64_t key);
 /* Records that the worker got the task. The caller must already have reduced worker->free. */

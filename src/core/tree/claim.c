@@ -129,7 +129,7 @@ claim_free(struct tree *tree, struct claim *claim)
 	task_move(tree, task, TASK_UNREAD);
 	read_free(tree, claim->fetch);
 	task_payload_free(tree, &claim->text);
-	retry_history_free(claim->retry_record);
+	retry_record_free(claim->retry_record);
 	free(claim);
 	tree->place_due = true;
 }
@@ -198,7 +198,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	claim->retry_record = history_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
+	claim->retry_record = retry_record_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
 	task->retry_known = true;
 	task->retry_exists = reply->rc == RC_OK;
 	claim->retry_create = !task->retry_exists;

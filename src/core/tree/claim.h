@@ -42,9 +42,9 @@ struct claim {
 	double charged_ms;   /* the worker's held_ms up to which the queue has been charged for this claim */
 	int64_t wait_ms;     /* how long the task was then expected to wait behind the worker's other claims, at most */
 	/* Data that leader/revoke.c reads before it takes the task away from a lost worker: */
-	struct read *fetch;           /* pending read of the retry record, or of whether the task has started */
-	struct history *retry_record; /* the retry record; NULL = not read, or this is the first attempt */
-	struct task_payload text;     /* payload of the task, if the revocation ends it */
+	struct read *fetch;                /* pending read of the retry record, or of whether the task has started */
+	struct retry_record *retry_record; /* the retry record; NULL = not read, or this is the first attempt */
+	struct task_payload text;          /* payload of the task, if the revocation ends it */
 	/* enum loss_action: what the revocation does with the task. */
 	uint8_t loss_action;
 	/* Facts that leader/revoke.c has learned from failed transactions: */

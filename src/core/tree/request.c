@@ -102,7 +102,7 @@ request_free(struct tree *tree, struct request *request)
 	else
 		HASH_DEL(requests->all, request);
 	read_free(tree, request->get);
-	retry_history_free(request->retry_record);
+	retry_record_free(request->retry_record);
 	arena_free(&request->arena);
 	free(request->own_reason);
 	free(request);

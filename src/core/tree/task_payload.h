@@ -33,7 +33,7 @@ struct task_payload {
 	char *name;                         /* display name, or NULL */
 	char *submitter, *person, *command; /* as in struct rec_task */
 	int64_t submitted_ms;               /* from task_submission_time(); 0 = unknown */
-	struct history *retry_record;       /* the retry record, or NULL */
+	struct retry_record *retry_record;  /* the retry record, or NULL */
 	const struct hooks *hooks;          /* in arena; NULL = none */
 	struct arena arena;
 	/* For the entry task of a job: */

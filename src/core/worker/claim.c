@@ -167,7 +167,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	memmove(claims->list + place, claims->list + place + 1,
 	    (size_t)(claims->count - place) * sizeof(struct claim *));
 	payload_drop(worker, claim);
-	retry_history_free(claim->retry_record);
+	retry_record_free(claim->retry_record);
 	free(claim->reason);
 	free(claim->tail);
 	free(claim->result);

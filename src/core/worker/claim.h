@@ -79,10 +79,10 @@ struct claim {
 	struct batch *batch;
 	/* the fields that all tasks of its job share, cached as a batch of one item; NULL = not needed */
 	struct batch *shared;
-	struct payload own;           /* the payload of a task that is not in a batch; see payload_of() */
-	struct arena own_arena;       /* owns own.hooks */
-	bool has_retry;               /* a retry record exists, and must be deleted when the task ends */
-	struct history *retry_record; /* the contents of the retry record; NULL = none */
+	struct payload own;                /* the payload of a task that is not in a batch; see payload_of() */
+	struct arena own_arena;            /* owns own.hooks */
+	bool has_retry;                    /* a retry record exists, and must be deleted when the task ends */
+	struct retry_record *retry_record; /* the contents of the retry record; NULL = none */
 
 	/* The attempt. */
 	bool adopted;              /* the attempt was already running when this coordinator process started */

@@ -334,7 +334,7 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 	bool readable = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
 	/* If the record is unreadable, assume the worst: every attempt failed, and the last worker was lost. */
 	struct rec_retry worst = { .runs = claim->node.run - 1, .failures = claim->node.run - 1, .suspect = true };
-	claim->retry_record = history_new(readable ? &reply->record.retry : &worst);
+	claim->retry_record = retry_record_new(readable ? &reply->record.retry : &worst);
 	check_complete(worker, claim);
 }
 

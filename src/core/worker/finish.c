@@ -114,7 +114,7 @@ static struct rec_result
 build_result(struct worker *worker, const struct claim *claim)
 {
 	const struct node *node = &claim->node;
-	const struct rec_retry *past = history_of(claim->retry_record);
+	const struct rec_retry *past = retry_record_get(claim->retry_record);
 	struct rec_result result = {
 		.id = task_id_of(node->queue, node->seg, node->task.token),
 		.outcome = claim->outcome,

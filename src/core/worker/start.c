@@ -22,7 +22,7 @@
 static bool
 is_notification(const struct claim *claim)
 {
-	return claim->class->notification && !history_of(claim->retry_record)->suspect;
+	return claim->class->notification && !retry_record_get(claim->retry_record)->suspect;
 }
 
 /*
@@ -146,7 +146,7 @@ needs_mark(const struct claim *claim)
 	const struct cached_class *class = claim->class;
 
 	return !claim->marked &&
-	    (history_of(claim->retry_record)->suspect || class->missing ||
+	    (retry_record_get(claim->retry_record)->suspect || class->missing ||
 		class_needs_start_mark(class->mode, class->on_lost));
 }
 

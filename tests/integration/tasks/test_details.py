@@ -21,7 +21,7 @@ def submit(cluster, *arguments):
     return done.stdout.strip()
 
 
-class History(unittest.TestCase):
+class Details(unittest.TestCase):
     def test_command_submitter_and_retry(self):
         with Cluster() as cluster:
             start(cluster)
