@@ -5,10 +5,10 @@ noinst_LIBRARIES += %D%/libaudit.a
 	%D%/checker/audit.c %D%/checker/audit.h \
 	%D%/checker/candidate.c %D%/checker/candidate.h \
 	%D%/checker/claim.c %D%/checker/claim.h \
+	%D%/checker/client_log.c %D%/checker/client_log.h \
 	%D%/checker/compare.c %D%/checker/compare.h \
 	%D%/checker/condition.c %D%/checker/condition.h \
 	%D%/checker/finding.c %D%/checker/finding.h \
-	%D%/checker/history.c %D%/checker/history.h \
 	%D%/checker/hook.c %D%/checker/hook.h \
 	%D%/checker/inbox.c %D%/checker/inbox.h \
 	%D%/checker/job.c %D%/checker/job.h \

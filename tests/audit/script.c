@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses test histories and writes them as transaction logs; script.h describes the language. */
 #include "script.h"
+#include "tests/audit/checker/client_log.h"
 #include "tests/audit/checker/finding.h"
-#include "tests/audit/checker/history.h"
 #include "tests/audit/checker/ledger.h"
 
 #include <inttypes.h>
@@ -535,7 +535,7 @@ script_judge(const struct script *script)
 	int64_t before = 0;
 
 	load(audit, script->ledger, ledger_read);
-	load(audit, script->history, history_read);
+	load(audit, script->history, client_log_read);
 	for (int i = 0; i < script->count; i++) {
 		const char *why;
 		size_t len;

@@ -112,7 +112,7 @@ START_TEST(test_scripts_give_expected_verdicts)
 }
 END_TEST
 
-START_TEST(test_valid_histories)
+START_TEST(test_valid_scripts)
 {
 	char *paths[FILES_MAX];
 	int count = files_of("good", paths), bad = 0;
@@ -373,7 +373,7 @@ main(void)
 
 	tcase_set_timeout(tests, 120);
 	tcase_add_test(tests, test_scripts_give_expected_verdicts);
-	tcase_add_test(tests, test_valid_histories);
+	tcase_add_test(tests, test_valid_scripts);
 	tcase_add_test(tests, test_number_of_children);
 	tcase_add_test(tests, test_truncated_log_causes_no_false_violation);
 	tcase_add_test(tests, test_servers_that_missed_epochs);

@@ -12,9 +12,9 @@
 #include "core/util/alloc.h"
 #include "tests/audit/checker/candidate.h"
 #include "tests/audit/checker/claim.h"
+#include "tests/audit/checker/client_log.h"
 #include "tests/audit/checker/condition.h"
 #include "tests/audit/checker/finding.h"
-#include "tests/audit/checker/history.h"
 #include "tests/audit/checker/hook.h"
 #include "tests/audit/checker/inbox.h"
 #include "tests/audit/checker/job.h"
@@ -496,7 +496,7 @@ audit_free(struct audit *audit)
 	finding_drop(audit, 0);
 	free(audit->findings);
 	ledger_free(audit);
-	history_free(audit);
+	client_log_free(audit);
 	free(audit->nodes);
 	record_forget(audit);
 	range_free(audit);
@@ -540,7 +540,7 @@ audit_end(struct audit *audit)
 	worker_end(audit);
 	order_end(audit);
 	ledger_end(audit);
-	history_end(audit);
+	client_log_end(audit);
 	if (audit->refuted)
 		audit->why_unknown = MISSING;
 }

@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "tests/audit/checker/client_log.h"
 #include "tests/audit/checker/finding.h"
-#include "tests/audit/checker/history.h"
 #include "tests/audit/checker/queue.h"
 #include "tests/audit/checker/record.h"
 #include "tests/audit/checker/task.h"
@@ -284,7 +284,7 @@ check_effect(struct audit *audit, const struct task *task, const struct ran *eff
 		    "task %s ran as attempt %u on worker %s, but the log shows attempt %u on %s", effect->id,
 		    effect->attempt, effect->worker, assignment->run, assignment->worker);
 	if (assignment->to_ms && to_ms > assignment->to_ms + EFFECT_GRACE_MS &&
-	    !history_stopped_until(audit, effect->worker, assignment->to_ms, to_ms) &&
+	    !client_log_stopped_until(audit, effect->worker, assignment->to_ms, to_ms) &&
 	    task_mode(audit, task) != MODE_OVERLAP)
 		finding_end(audit, "I12", task->created_zxid,
 		    "task %s: a process of attempt %u (pid %ld) was still running %.1f s after its claim ended",
@@ -309,7 +309,7 @@ check_successor(struct audit *audit, const struct task *task, const struct ran *
 	if (!outlives(older, newer) || (task_mode(audit, task) == MODE_OVERLAP && !task->asked_exclusive))
 		return;
 	if (older->to_wall_ns / NS_PER_MS - WAKE_MS <=
-	    history_stopped_until(audit, older->worker, start_ms - WAKE_MS, start_ms))
+	    client_log_stopped_until(audit, older->worker, start_ms - WAKE_MS, start_ms))
 		audit->totals.overlaps++;
 	else
 		finding_end(audit, "I11", task->created_zxid,
@@ -386,7 +386,7 @@ check_cancelled(struct audit *audit, const struct effects *effects, const struct
 			finding_end(audit, "I13", 0, "task %s was cancelled%s, but started afterwards", effects->id,
 			    cancelled->running ? "" : " while it waited");
 		else if (effect->to_wall_ns / NS_PER_MS > cancelled->at_ms &&
-		    !history_stopped_until(audit, effect->worker, from_ms, cancelled->at_ms))
+		    !client_log_stopped_until(audit, effect->worker, from_ms, cancelled->at_ms))
 			finding_end(audit, "I13", 0, "task %s was cancelled, but kept running", effects->id);
 	}
 }

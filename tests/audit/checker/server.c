@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
-#include "tests/audit/checker/history.h"
+#include "tests/audit/checker/client_log.h"
 #include "tests/audit/checker/ledger.h"
 
 static bool
@@ -42,7 +42,7 @@ server_begin(struct server *server, const struct audit_options *options, bool wh
 	mine.whole = whole;
 	server->audit = audit_new(&mine);
 	return add_file(server->audit, options->ledger, ledger_read, failure) &&
-	    add_file(server->audit, options->history, history_read, failure);
+	    add_file(server->audit, options->history, client_log_read, failure);
 }
 
 #define UNREADABLE "a part of the log cannot be read"

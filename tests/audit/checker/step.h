@@ -43,7 +43,7 @@ struct audit_totals {
 	int64_t digests;         /* tree digests that matched the server's */
 	bool whole;              /* the tree is known since its creation */
 	/* The remaining members come from the client history and the ledger. */
-	bool has_history, has_ledger;
+	bool has_client_log, has_ledger;
 	int64_t starts;
 	int64_t overlaps; /* pairs of overlapping attempts that a stopped worker excuses */
 };
@@ -72,11 +72,11 @@ struct audit {
 	struct job *jobs;
 	struct finding *findings;
 	int finding_count;
-	struct effects *effects;     /* processes recorded in the ledger, by task */
-	struct history *history;     /* the client history, or NULL */
-	struct cancelled *cancelled; /* cancellations acknowledged in the history */
-	int64_t healed_ms;           /* when the history's last injected fault ended; 0 = unknown */
-	struct json_t *record;       /* cache of the last parsed record; record_data is its source */
+	struct effects *effects;       /* processes recorded in the ledger, by task */
+	struct client_log *client_log; /* the file of --history, or NULL */
+	struct cancelled *cancelled;   /* cancellations acknowledged in the history */
+	int64_t healed_ms;             /* when the history's last injected fault ended; 0 = unknown */
+	struct json_t *record;         /* cache of the last parsed record; record_data is its source */
 	const char *record_data;
 	struct node *nodes; /* buffer for the nodes of a step */
 	int node_room;

@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "tests/audit/checker/claim.h"
+#include "tests/audit/checker/client_log.h"
 #include "tests/audit/checker/condition.h"
 #include "tests/audit/checker/finding.h"
-#include "tests/audit/checker/history.h"
 #include "tests/audit/checker/job.h"
 #include "tests/audit/checker/ledger.h"
 #include "tests/audit/checker/order.h"
@@ -69,7 +69,7 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 	else
 		segment->last_seq = (int64_t)node->task.seq + 1;
 	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
-		history_accepted(step, node, change, task);
+		client_log_accepted(step, node, change, task);
 	queue_check_open(step, change, node, &task->by_hand);
 }
 
@@ -199,7 +199,7 @@ result_created(struct step *step, const struct change *change, const struct node
 		session_fault(step, "I5", "task %s gets a second result", audit_task_id(task));
 	if (from_inbox) {
 		totals->accepted++;
-		history_rejected(step, change);
+		client_log_rejected(step, change);
 	}
 	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
 		if (session_blame(step) == BLAME_ZKQ)
@@ -350,7 +350,7 @@ forget_ended(struct audit *audit, struct segment *segment)
 	for (const struct task *task = segment->tasks; task; task = task->next)
 		if (task->done || task->in_tasks || task->claims)
 			return;
-	if (!audit->totals.has_ledger && !audit->totals.has_history)
+	if (!audit->totals.has_ledger && !audit->totals.has_client_log)
 		forget_segment(audit, segment);
 }
 

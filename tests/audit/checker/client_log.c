@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.c: reads a client history and compares it with the log; see history.h.
+ * client_log.c: reads a client log and compares it with the log; see client_log.h.
  */
-#include "tests/audit/checker/history.h"
+#include "tests/audit/checker/client_log.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -46,17 +46,17 @@ struct operation {
 struct stop {
 	char worker[WORKER_NAME_MAX + 1];
 	char key[64];
-	int64_t from_ms, to_ms; /* to_ms INT64_MAX = until the end of the history */
+	int64_t from_ms, to_ms; /* to_ms INT64_MAX = until the end of the client log */
 	struct stop *next;
 };
 
-struct history {
+struct client_log {
 	struct wanted *wanted;
 	struct operation *operations;
 	struct stop *stops;
 };
 
-/* ---- reading the history ---- */
+/* ---- reading the client log ---- */
 
 static int64_t
 ms_of(const json_t *line)
@@ -74,34 +74,34 @@ key_of(const json_t *line, char key[64])
 }
 
 static struct operation *
-operation_of(struct history *history, const json_t *line)
+operation_of(struct client_log *log, const json_t *line)
 {
 	struct operation *operation;
 	char key[64];
 
 	key_of(line, key);
-	HASH_FIND_STR(history->operations, key, operation);
+	HASH_FIND_STR(log->operations, key, operation);
 	if (!operation) {
 		operation = xcalloc(1, sizeof *operation);
 		strcpy(operation->key, key);
-		HASH_ADD_STR(history->operations, key, operation);
+		HASH_ADD_STR(log->operations, key, operation);
 	}
 	return operation;
 }
 
 static struct wanted *
-wanted_find(struct history *history, const char *name)
+wanted_find(struct client_log *log, const char *name)
 {
 	struct wanted *wanted;
 
-	HASH_FIND_STR(history->wanted, name, wanted);
+	HASH_FIND_STR(log->wanted, name, wanted);
 	return wanted;
 }
 
 static void
 record_request(struct audit *audit, const json_t *line)
 {
-	struct operation *operation = operation_of(audit->history, line);
+	struct operation *operation = operation_of(audit->client_log, line);
 	struct wanted **end = &operation->tasks;
 	char name[TASK_NAME_MAX + 1];
 	const json_t *task;
@@ -110,11 +110,11 @@ record_request(struct audit *audit, const json_t *line)
 	json_array_foreach (json_object_get(line, "tasks"), i, task) {
 		if (!record_string(task, "name", name, sizeof name))
 			continue;
-		struct wanted *wanted = wanted_find(audit->history, name);
+		struct wanted *wanted = wanted_find(audit->client_log, name);
 		if (!wanted) {
 			wanted = xcalloc(1, sizeof *wanted);
 			strcpy(wanted->name, name);
-			HASH_ADD_STR(audit->history->wanted, name, wanted);
+			HASH_ADD_STR(audit->client_log->wanted, name, wanted);
 		}
 		wanted->keyed = json_object_get(task, "key") != NULL;
 		wanted->writes = json_is_false(json_object_get(task, "noop"));
@@ -134,7 +134,7 @@ record_answer(struct audit *audit, const json_t *line, enum client_outcome outco
 	const json_t *ids = json_object_get(line, "ids");
 	size_t i = 0;
 
-	for (struct wanted *wanted = operation_of(audit->history, line)->tasks; wanted; wanted = wanted->next) {
+	for (struct wanted *wanted = operation_of(audit->client_log, line)->tasks; wanted; wanted = wanted->next) {
 		const char *id = json_string_value(json_array_get(ids, i++));
 
 		if (id && strlen(id) <= ID_MAX)
@@ -145,9 +145,9 @@ record_answer(struct audit *audit, const json_t *line, enum client_outcome outco
 }
 
 static void
-history_cancel(struct audit *audit, const json_t *line, const char *type)
+record_cancel(struct audit *audit, const json_t *line, const char *type)
 {
-	struct operation *operation = operation_of(audit->history, line);
+	struct operation *operation = operation_of(audit->client_log, line);
 
 	if (strcmp(type, "invoke") == 0)
 		record_string(line, "id", operation->id, sizeof operation->id);
@@ -162,14 +162,14 @@ history_cancel(struct audit *audit, const json_t *line, const char *type)
 }
 
 static void
-record_fault(struct history *history, const json_t *line, const char *type)
+record_fault(struct client_log *log, const json_t *line, const char *type)
 {
 	const json_t *worker;
 	char key[64];
 	size_t i;
 
 	key_of(line, key);
-	for (struct stop *stop = strcmp(type, "end") == 0 ? history->stops : NULL; stop; stop = stop->next)
+	for (struct stop *stop = strcmp(type, "end") == 0 ? log->stops : NULL; stop; stop = stop->next)
 		if (strcmp(stop->key, key) == 0)
 			stop->to_ms = ms_of(line);
 	if (strcmp(type, "begin") != 0)
@@ -182,13 +182,13 @@ record_fault(struct history *history, const json_t *line, const char *type)
 		strcpy(stop->key, key);
 		stop->from_ms = ms_of(line);
 		stop->to_ms = INT64_MAX;
-		stop->next = history->stops;
-		history->stops = stop;
+		stop->next = log->stops;
+		log->stops = stop;
 	}
 }
 
 static void
-history_mark(struct audit *audit, const json_t *line)
+record_mark(struct audit *audit, const json_t *line)
 {
 	char phase[16] = "";
 
@@ -213,23 +213,23 @@ parse_line(struct audit *audit, const json_t *line)
 	else if (strcmp(op, "submit") == 0)
 		record_answer(audit, line, strcmp(type, "fail") == 0 ? OUTCOME_FAIL : OUTCOME_INFO);
 	else if (strcmp(op, "cancel") == 0)
-		history_cancel(audit, line, type);
+		record_cancel(audit, line, type);
 	else if (strcmp(op, "fault") == 0)
-		record_fault(audit->history, line, type);
+		record_fault(audit->client_log, line, type);
 	else if (strcmp(op, "run") == 0 && strcmp(type, "mark") == 0)
-		history_mark(audit, line);
+		record_mark(audit, line);
 	return true;
 }
 
 char *
-history_read(struct audit *audit, FILE *file)
+client_log_read(struct audit *audit, FILE *file)
 {
 	char *text = NULL, *error = NULL;
 	size_t room = 0;
 	ssize_t len;
 
-	audit->totals.has_history = true;
-	audit->history = xcalloc(1, sizeof *audit->history);
+	audit->totals.has_client_log = true;
+	audit->client_log = xcalloc(1, sizeof *audit->client_log);
 	for (long number = 1; !error && (len = getline(&text, &room, file)) >= 0; number++) {
 		json_t *line = json_loadb(text, (size_t)len, 0, NULL);
 
@@ -242,40 +242,40 @@ history_read(struct audit *audit, FILE *file)
 }
 
 void
-history_free(struct audit *audit)
+client_log_free(struct audit *audit)
 {
-	struct history *history = audit->history;
+	struct client_log *log = audit->client_log;
 	struct operation *operation, *next_operation;
 	struct wanted *wanted, *next_wanted;
 	struct cancelled *cancelled;
 	struct stop *stop;
 
-	if (!history)
+	if (!log)
 		return;
-	HASH_ITER (hh, history->operations, operation, next_operation) {
-		HASH_DEL(history->operations, operation);
+	HASH_ITER (hh, log->operations, operation, next_operation) {
+		HASH_DEL(log->operations, operation);
 		free(operation);
 	}
-	HASH_ITER (hh, history->wanted, wanted, next_wanted) {
-		HASH_DEL(history->wanted, wanted);
+	HASH_ITER (hh, log->wanted, wanted, next_wanted) {
+		HASH_DEL(log->wanted, wanted);
 		free(wanted);
 	}
 	while ((cancelled = audit->cancelled)) {
 		audit->cancelled = cancelled->next;
 		free(cancelled);
 	}
-	while ((stop = history->stops)) {
-		history->stops = stop->next;
+	while ((stop = log->stops)) {
+		log->stops = stop->next;
 		free(stop);
 	}
-	free(history);
-	audit->history = NULL;
+	free(log);
+	audit->client_log = NULL;
 }
 
 /* ---- comparison with the log ---- */
 
 /*
- * Finds the submission of a task in the clients' history, by the name in its payload. task is NULL if the leader stored
+ * Finds the submission of a task in the client log, by the name in its payload. task is NULL if the leader stored
  * the payload in a result without creating a task.
  */
 static void
@@ -285,7 +285,7 @@ note_name(const struct step *step, const json_t *payload, struct task *task)
 
 	if (!record_string(payload, "name", name, sizeof name))
 		return; /* not submitted by the recorded clients */
-	struct wanted *wanted = wanted_find(step->audit->history, name);
+	struct wanted *wanted = wanted_find(step->audit->client_log, name);
 	if (wanted && task) {
 		task->writes = wanted->writes;
 		task->asked_once = wanted->once;
@@ -318,25 +318,25 @@ batch_payload(const struct step *step, const struct node *node)
 }
 
 void
-history_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task)
+client_log_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task)
 {
-	if (step->audit->history)
+	if (step->audit->client_log)
 		note_name(step, change->len > 0 ? record_read(step->audit, change) : batch_payload(step, node), task);
 }
 
 void
-history_rejected(const struct step *step, const struct change *change)
+client_log_rejected(const struct step *step, const struct change *change)
 {
-	if (step->audit->history)
+	if (step->audit->client_log)
 		note_name(step, json_object_get(record_read(step->audit, change), "task"), NULL);
 }
 
 int64_t
-history_stopped_until(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms)
+client_log_stopped_until(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms)
 {
 	int64_t until_ms = 0;
 
-	for (const struct stop *stop = audit->history ? audit->history->stops : NULL; stop; stop = stop->next) {
+	for (const struct stop *stop = audit->client_log ? audit->client_log->stops : NULL; stop; stop = stop->next) {
 		size_t len = strlen(stop->worker);
 
 		if (strncmp(worker, stop->worker, len) == 0 && (worker[len] == '.' || worker[len] == '\0') &&
@@ -344,7 +344,7 @@ history_stopped_until(const struct audit *audit, const char *worker, int64_t fro
 			until_ms = stop->to_ms;
 	}
 	/* A worker that was stopped twice resumes only when both stops have ended. */
-	return until_ms > to_ms ? history_stopped_until(audit, worker, until_ms, until_ms) : until_ms;
+	return until_ms > to_ms ? client_log_stopped_until(audit, worker, until_ms, until_ms) : until_ms;
 }
 
 /*
@@ -377,14 +377,14 @@ check_wanted(struct audit *audit, const struct wanted *wanted)
 }
 
 void
-history_end(struct audit *audit)
+client_log_end(struct audit *audit)
 {
-	struct history *history = audit->history;
+	struct client_log *log = audit->client_log;
 
-	if (!history)
+	if (!log)
 		return;
 	/* In an incomplete log, a missing task proves nothing. */
 	if (audit->totals.whole && !audit->totals.gaps)
-		for (const struct wanted *wanted = history->wanted; wanted; wanted = wanted->hh.next)
+		for (const struct wanted *wanted = log->wanted; wanted; wanted = wanted->hh.next)
 			check_wanted(audit, wanted);
 }
