@@ -12,6 +12,7 @@ import tempfile
 import threading
 import unittest
 
+from console.pages import read_axe, run_axe
 from harness import SOURCE, browser, stories
 from harness.browser import Browser
 
@@ -19,6 +20,14 @@ MANUAL = pathlib.Path(SOURCE, "man")
 # The site must also work below a path, as on GitHub Pages.
 PATH = "zkq"
 PHONE_WIDTH = 390
+THEMES = "light", "dark"
+# Each kind of source, and each kind of table, list and example.
+AUDITED_PAGES = "index contents news zkq-pipelines.7 zkq-limits.7 zkq-python.7 zkq-submit.1 zkq.3 zkq-run.1".split()
+NO_TRANSITIONS = """{
+    const sheet = new CSSStyleSheet();
+    sheet.replaceSync('* { transition: none !important; animation: none !important; }');
+    document.adoptedStyleSheets = [sheet];
+}"""
 
 
 def render(site, manual=MANUAL, **options):
@@ -31,7 +40,7 @@ def strip_tags(text):
 
 
 def list_examples(text):
-    return [strip_tags(example).strip("\n") for example in re.findall(r"(?s)<pre>(.*?)</pre>", text)]
+    return [strip_tags(example).strip("\n") for example in re.findall(r"(?s)<pre\b[^>]*>(.*?)</pre>", text)]
 
 
 def list_structure(text):
@@ -40,7 +49,13 @@ def list_structure(text):
 
 
 def read_article(site, name):
-    return re.search(r"(?s)<article.*</article>", (site / (name + ".html")).read_text("utf-8"))[0]
+    text = (site / (name + ".html")).read_text("utf-8").replace("&para;", "")
+    return re.search(r"(?s)<article.*</article>", text)[0]
+
+
+def read_body(site, name):
+    """Returns a manual page without the title, the summary and the last line, which the site adds."""
+    return re.search(r'(?s)<p class="lead">.*?</p>(.*)<p class="installed">', read_article(site, name))[1]
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):
@@ -74,6 +89,9 @@ class Site(unittest.TestCase):
         browser.skip_unless_installed()
         done = render(self.site)
         self.assertEqual(done.returncode, 0, done.stderr)
+        self.check_front_page()
+        self.check_news()
+        self.check_titles()
         self.check_guides()
         self.check_reference_pages()
         with Browser(record_network=True) as page:
@@ -82,13 +100,40 @@ class Site(unittest.TestCase):
             self.check_search(page, "backfill", "zkq-schedules.7")
             self.check_search(page, "--keep-results", "zkq-retry.1")
             self.check_phone(page)
+            self.check_colors(page)
             self.check_requests(page)
+
+    def check_front_page(self):
+        """The site opens with the README, and the list of contents has a link to it."""
+        expected = subprocess.check_output(["cmark-gfm", "--extension", "table", SOURCE + "/README"], encoding="utf-8")
+        shown = re.sub(r'<p class="buttons">.*', "", read_article(self.site, "index"))
+        self.assertEqual(strip_tags(shown).split(), strip_tags(expected).split())
+        self.assertIn('<a href="news.html">NEWS</a>', shown)
+        self.assertIn('see the <a href="index.html">README</a>', read_article(self.site, "contents"))
+
+    def check_news(self):
+        """The release notes have every word of NEWS, in which no character is markup."""
+        news = pathlib.Path(SOURCE, "NEWS").read_text("utf-8").partition("\n\n")[2]
+        expected = re.sub(r'(?m)^-+$|^ *[*-] |"', "", news)
+        shown = read_article(self.site, "news").partition("</h1>")[2]
+        self.assertEqual(strip_tags(shown).replace('"', "").split(), expected.split())
+        self.assertIn('<h3 id="1.1.0-security">', shown)
+
+    def check_titles(self):
+        """A title is not the name of a manual page, and is followed by the version."""
+        version = re.search(r"AC_INIT\(\[zkq\], \[(.*)\]", pathlib.Path(SOURCE, "configure.ac").read_text("utf-8"))[1]
+        for path in self.site.glob("zkq*.html"):
+            title = strip_tags(re.search(r"<h1.*</h1>", read_article(self.site, path.stem))[0])
+            self.assertNotRegex(title, r"\(\d\)")
+            self.assertIn("<title>%s - zkq %s" % (title, version), path.read_text("utf-8"))
+        self.assertIn("Send files to tasks, and get their output files back.", read_article(self.site, "zkq-files.7"))
+        self.assertIn('<a href="zkq-files.7.html">Files</a>: send files', read_article(self.site, "contents"))
 
     def check_guides(self):
         """Each guide has the text, the nesting and the examples that GitHub shows."""
         for path in MANUAL.glob("*.7.md"):
             expected = subprocess.check_output(["cmark-gfm", "--extension", "table", path], encoding="utf-8")
-            shown = read_article(self.site, path.stem).replace("&para;", "")
+            expected, shown = expected.partition("</h1>")[2], read_body(self.site, path.stem)
             self.assertEqual(strip_tags(shown).split(), strip_tags(expected).split(), path.name)
             self.assertEqual(list_structure(shown), list_structure(expected), path.name)
             self.assertEqual(list_examples(shown), list_examples(expected), path.name)
@@ -98,27 +143,29 @@ class Site(unittest.TestCase):
         for path in MANUAL.glob("*.[1358]"):
             expected = subprocess.check_output(["mandoc", "-T", "html", path], encoding="utf-8")
             expected = re.search(r"(?s)</section>(.*)</section>", expected)[1]
-            shown = read_article(self.site, path.name).partition("</h1>")[2].replace("&para;", "")
+            shown = read_body(self.site, path.name)
             self.assertEqual(strip_tags(shown).split(), strip_tags(expected).split(), path.name)
             self.assertEqual(list_structure(shown), list_structure(expected), path.name)
             self.assertEqual(list_examples(shown), list_examples(expected), path.name)
         self.assertIn('<a href="zkq-show.1.html">zkq-explain(1)</a>', read_article(self.site, "zkq-status.1"))
 
     def check_sidebar(self, page):
-        page.open("zkq-run.1.html", "run a command on a worker")
-        self.assertIn("zkq-run(1): run a command on a worker", page.driver.title)
+        page.open("zkq-run.1.html", "Run a command on a worker")
         listed = re.findall(r"(?m)^[*|] \[?(zkq[\w.-]*)\((\d)\)", (MANUAL / "README.md").read_text("utf-8"))
         links = page.run(
             "return [...document.querySelectorAll('.md-nav--primary li > a')].map(a => a.getAttribute('href'))"
         )
         self.assertEqual([link for link in links if link.startswith("zkq")], ["%s.%s.html" % name for name in listed])
 
-    def check_search(self, page, query, name):
-        """The search for a word or an option leads to the page with this name."""
+    def search(self, page, query):
         page.click(".md-search__input")
         page.wait_for_text("Type to start searching", selector=".md-search-result__meta")
         page.press(query)
         page.wait(lambda: query.lstrip("-") in page.text(".md-search-result__list"), "the search finds " + query)
+
+    def check_search(self, page, query, name):
+        """The search for a word or an option leads to the page with this name."""
+        self.search(page, query)
         result = '.md-search-result__link[href*="/%s.html"]' % name
         page.wait(lambda: page.text(result), "the search for %s finds %s" % (query, name))
         # Each key replaces the list of results, so an element that WebDriver has found could be gone at the click.
@@ -132,6 +179,17 @@ class Site(unittest.TestCase):
             width = page.run("return document.querySelector('article').scrollWidth")
             self.assertLessEqual(width, PHONE_WIDTH, name)
 
+    def check_colors(self, page):
+        """The site follows the theme of the system, and examples have syntax colors in both themes."""
+        brightness = "return getComputedStyle(document.body).backgroundColor.match(/\\d+/g)[0]"
+        colors = "return [...document.querySelectorAll('pre span')].map(each => getComputedStyle(each).color)"
+        for name in "zkq-pipelines.7", "zkq-run.1", "zkq.3":
+            page.open(name + ".html")
+            for theme in THEMES:
+                page.set_theme(theme)
+                self.assertEqual(int(page.run(brightness)) < 128, theme == "dark")
+                self.assertGreater(len(set(page.run(colors))), 3, (name, theme))
+
     def check_requests(self, page):
         """Nothing is loaded from another host, and nothing is missing."""
         urls = [event["request"]["url"] for event in page.network_events("Network.requestWillBeSent")]
@@ -144,6 +202,32 @@ class Site(unittest.TestCase):
             self.assertEqual(foreign, [], path.name)
 
     @stories.slow
+    def test_accessibility(self):
+        """axe-core finds no violation in either theme, on a desktop or a phone, nor in the results of a search."""
+        self.skip_without_mkdocs()
+        browser.skip_unless_installed()
+        axe = read_axe()
+        done = render(self.site)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        violations = []
+        with Browser() as page:
+            page.origin = self.serve()
+            page.inject(axe)
+            # The audit must not see a color in the middle of its transition.
+            page.inject(NO_TRANSITIONS)
+
+            def audit(name):
+                for theme, width in ("dark", PHONE_WIDTH), ("light", PHONE_WIDTH), ("dark", 1440), ("light", 1440):
+                    violations.extend("%s, %s: %s" % (name, theme, text) for text in run_axe(page, theme, width))
+
+            for name in AUDITED_PAGES:
+                page.open(name + ".html")
+                audit(name)
+            self.search(page, "backfill")
+            audit("search")
+        self.assertEqual(violations, [])
+
+    @stories.slow
     def test_new_page_with_broken_links(self):
         """A page needs only its line in README.md. Its links to a missing page or heading fail the build."""
         self.skip_without_mkdocs()
@@ -152,6 +236,7 @@ class Site(unittest.TestCase):
         manual.mkdir(parents=True)
         (top / "src").symlink_to(SOURCE + "/src")
         (top / "README.md").write_text("# zkq\n", "utf-8")
+        (top / "NEWS").write_text("NEWS\n====\n\n1.0.0 (unreleased)\n-----\n", "utf-8")
         for name in "render-site", "site.css", "site.html":
             shutil.copy(MANUAL / name, manual)
         (manual / "README.md").write_text("# Manual\n\n## Guides\n\n* [zkq-new(7)](zkq-new.7.md): news\n", "utf-8")
@@ -160,7 +245,8 @@ class Site(unittest.TestCase):
         done = render(self.site, manual)
         self.assertEqual(done.returncode, 1)
         broken = re.findall(r"render-site: zkq-new.7.html links to (\S+),", done.stderr)
-        self.assertEqual(broken, ["zkq-gone.7.md", "index.html#gone"], done.stderr)
+        self.assertEqual(broken, ["zkq-gone.7.md", "contents.html#gone"], done.stderr)
+        self.assertRegex(read_article(self.site, "zkq-new.7"), "<h1[^>]*>New<")
 
     def test_missing_mkdocs_is_named(self):
         done = render(self.site, env={"PATH": str(self.directory)})
