@@ -7,7 +7,7 @@ import { taskFiles } from './files.js';
 import { SECOND, bytes, stopwatch } from './format.js';
 import { page, taskAddress } from './page.js';
 import { T } from './strings.js';
-import { link } from './widgets.js';
+import { link, withLinks } from './widgets.js';
 
 const BLOCK = 512; // of a tar archive
 const MAX_UNPACKED = 1 << 20; // bytes; a small archive can expand a thousandfold
@@ -133,7 +133,7 @@ const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 /** What a task or job has returned, and what users have done to it. */
 export const resultRows = task => [
 	[S.source, task.from_history && S.fromHistory],
-	[S.description, typeof task.description === 'string' && task.description],
+	[S.description, typeof task.description === 'string' && withLinks(task.description)],
 	[T.files.title, taskFiles(task)],
 	[S.result, block(task.result)],
 	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],

@@ -10,7 +10,16 @@ import { address, param } from './page.js';
 import { problemTable } from './problems.js';
 import { parameterTable, storedRuns } from './storedjob.js';
 import { T } from './strings.js';
-import { factSection, isStoredJob, joined, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
+import {
+	factSection,
+	isStoredJob,
+	joined,
+	link,
+	objectHeading,
+	queueLink,
+	scheduleAddress,
+	withLinks,
+} from './widgets.js';
 
 const ALL_ROWS = 10000; // of the table of runs, which is one znode
 const MAX_SCRIPTS = 30;
@@ -93,7 +102,7 @@ export function schedulePage({ details, queues, followers, runs }, problem) {
 		objectHeading(
 			link(address('/schedules'), T.schedules.all),
 			schedule.name,
-			S.state(schedule),
+			withLinks(S.state(schedule)),
 			controls(steps),
 		),
 		problem && problemTable([problem]),

@@ -17,7 +17,7 @@ import {
 	stageMark,
 } from './stages.js';
 import { T } from './strings.js';
-import { link, mark, nameLink, second, table, taskDetail } from './widgets.js';
+import { link, mark, nameLink, second, table, taskDetail, withLinks } from './widgets.js';
 
 const ZOOM = 100; // a click on a square of several members opens this many squares
 const MAX_IN_COLUMN = 24; // more squares get a line of their own
@@ -152,7 +152,7 @@ export function stageTable(job, width) {
 				0,
 				'',
 				stage => [
-					stage.description && h('p.second', stage.description),
+					stage.description && h('p.second', withLinks(stage.description)),
 					errorLines(job, stage),
 					giveUpControl(job, stage),
 					stage.workers

@@ -2,7 +2,7 @@
 // The parts that several views use: headlines, state marks, tables, commands and progress bars.
 
 import { drawing } from './charts.js';
-import { h } from './dom.js';
+import { HIDDEN, h } from './dom.js';
 import { SECOND, age, number, shellLine } from './format.js';
 import { address, amend, page, param, queueAddress, toggled, workerAddress } from './page.js';
 import { T } from './strings.js';
@@ -29,6 +29,21 @@ export const facts = rows =>
 		'dl',
 		rows.map(([name, value]) => (value ? [h('dt', name), h('dd', value)] : null)),
 	);
+
+// An address ends before white space, and does not include the punctuation or the brackets of the text around it.
+const WEB_ADDRESS = /\b(https?:\/\/(?:[^\s<>"()]|\([^\s<>"()]*\))+(?<![.,:;!?'\]]))/i;
+
+/** A link to another site, which opens in a new tab. */
+export const externalLink = (href, text) => h('a.link', { href, target: '_blank', rel: 'noopener noreferrer' }, text);
+
+/** A user name in an address, like a hidden character, can disguise its host. */
+const isPlainAddress = text => URL.canParse(text) && !/^[^/]*\/\/[^/]*@/.test(text) && text.search(HIDDEN) < 0;
+
+/** Returns a user's text, in which the http and https addresses are links. */
+export const withLinks = text =>
+	String(text)
+		.split(WEB_ADDRESS)
+		.map((part, i) => (i % 2 === 1 && isPlainAddress(part) ? externalLink(part, part) : part));
 
 export const factSection = (title, rows) => h('section', h('h2', h('b', title)), facts(rows));
 
