@@ -114,6 +114,7 @@ describe_status(const struct exchange *exchange, bool connected, int64_t as_of_m
 	put_time(status, "as_of", as_of_ms ? as_of_ms + offset_ms : 0);
 	put_format(status, "host", "%s", settings.host);
 	put_format(status, "cluster", "%s%s", settings.zk, settings.root);
+	put_string(status, "manual_url", settings.manual_url);
 	return status;
 }
 
