@@ -17,6 +17,7 @@ import {
 	nameLink,
 	notice,
 	pager,
+	queueLink,
 	scheduleAddress,
 	showsTable,
 	table,
@@ -30,7 +31,7 @@ const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
 const BAND = 3; // runs that are closer than this many pixels merge
 const ROW = 33;
 const MIDDLE = 16.5;
-const OTHER_COLUMNS = 150 + 140 + 12 + 180 + 84; // pixels
+const OTHER_COLUMNS = 150 + 140 + 12 + 180 + 100 + 104; // pixels
 const S = T.schedules;
 const C = T.column;
 
@@ -186,6 +187,7 @@ function calendar(schedules) {
 			],
 			[calendarHeading(axis, width), 0, 'below', row => calendarRow(row, axis, width)],
 			[C.lastRun, 180, 'last', lastRun],
+			[C.queue, 100, 'second wide', row => queueLink(row.queue)],
 			[C.next, 104, 'second right last', nextRun],
 		],
 		schedules,
