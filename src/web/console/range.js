@@ -50,14 +50,18 @@ function timeField(name, label) {
 	return h('label', label, h('input', { key: value, type: 'datetime-local', value, onblur, onkeydown }));
 }
 
-/** preset: the period that the view shows if the address has no range. presets: the periods that it offers. */
+/**
+ * preset: the period that the view shows if the address has no range. presets: the periods that it offers. The fields
+ * for dates appear only on request, or for a period that is not among those.
+ */
 export function rangeControl(preset, presets = S.presets) {
 	const current = !param('until') && (param('since') ?? preset);
+	const hasFields = param('dates') || !Object.hasOwn(presets, current);
 	const choice = ([since, text]) =>
 		h(
 			'a',
 			{
-				href: amend({ since: since !== preset && since, until: null, from: 0 }),
+				href: amend({ since: since !== preset && since, until: null, dates: null, from: 0 }),
 				'aria-current': since === current,
 				onclick: () => resolved.clear(),
 			},
@@ -66,7 +70,8 @@ export function rangeControl(preset, presets = S.presets) {
 	return h(
 		'div.range.inline.second',
 		Object.entries(presets).map(choice),
-		timeField('since', S.since),
-		timeField('until', S.until),
+		hasFields
+			? [timeField('since', S.since), timeField('until', S.until)]
+			: h('a', { href: amend({ dates: 1 }) }, S.other),
 	);
 }

@@ -172,6 +172,8 @@ class History(unittest.TestCase):
             page.click(".range a[href*='since=all']")
             page.wait_for_text("%d tasks failed" % len(failed))
             self.assertIn(failed[-1].kind.name, page.text(".failures tbody tr"))
+            self.assertEqual(page.texts(".range input"), [])
+            page.click(".range a[href*='dates=1']")
             page.run(
                 "const field = document.querySelectorAll('.range input')[1]; field.focus(); field.value = arguments[0]",
                 iso(failed[0].end + 60)[:16],
