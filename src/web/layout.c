@@ -168,7 +168,10 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 
 /* ---- task.explain ---- */
 
-/* Keeps some workers for each reason, so that a rare reason is not lost. task may be NULL. */
+/*
+ * Keeps some workers for each reason, so that a rare reason is not lost. Those that do not serve the task's queue are
+ * only counted, unless they are the reason why it waits. task may be NULL.
+ */
 static void
 shorten_refusals(json_t *task)
 {
@@ -178,12 +181,14 @@ shorten_refusals(json_t *task)
 		const char *reason = get_string_or(worker, "mismatch", get_string_or(worker, "reason", ""));
 
 		add_int(counts, reason, 1);
-		if (get_count(counts, reason) <= WORKERS_PER_REASON_MAX)
+		if (has_string(worker, "mismatch", "queue") && !has_string(task, "reason", "NoWorker"))
+			add_int(task, "workers_of_other_queues", 1);
+		else if (get_count(counts, reason) <= WORKERS_PER_REASON_MAX)
 			add_value(kept, json_incref(worker));
 		else
 			add_int(task, "workers_more", 1);
 	}
-	if (json_array_size(kept) > 0)
+	if (json_object_get(task, "workers"))
 		put_value(task, "workers", json_incref(kept));
 }
 

@@ -12,7 +12,7 @@ import { address, amend, jobAddress, page, param, pathId, queueAddress } from '.
 import { hasEdge, scheduleWatch } from './stages.js';
 import { errorLine, stageTable } from './stagetable.js';
 import { T } from './strings.js';
-import { workerRefusals } from './tasks.js';
+import { nextMember } from './tasks.js';
 import {
 	factSection,
 	isLive,
@@ -214,7 +214,7 @@ export function render({ job, schedule: reply, explanation, member }) {
 		failed && errorLine(failed, failed.errors[0]),
 		stageSection(job),
 		job.tries && tryTable(job),
-		explained?.next_member?.workers && workerRefusals(explained.next_member),
+		explained?.next_member?.workers && nextMember(explained.next_member),
 		h(
 			'div.panels',
 			jobFacts(job, schedule, explained),

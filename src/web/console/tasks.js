@@ -2,6 +2,7 @@
 // Tables that several views share: the live tasks of a worker or a queue, and why a task does not start.
 
 import { selection, taskSteps } from './actions.js';
+import { h } from './dom.js';
 import { duration, number } from './format.js';
 import { address, taskAddress } from './page.js';
 import { T } from './strings.js';
@@ -63,8 +64,9 @@ export function liveTasks(list, filter) {
 	];
 }
 
-/** The table of zkq explain, for an item of task.explain. */
-export const workerRefusals = task =>
+/** The position of a task and the table of zkq explain, for an item of task.explain. */
+export const workerRefusals = task => [
+	T.live.position(task) !== '' && h('p.position', T.live.position(task)),
 	table(
 		'refusals stack',
 		[
@@ -74,5 +76,10 @@ export const workerRefusals = task =>
 		],
 		task.workers,
 		row => row.worker,
-		T.live.position(task),
-	);
+		T.live.omitted(task),
+	),
+];
+
+/** The same for the member of a job that starts next, whose reason the page does not have elsewhere. */
+export const nextMember = member =>
+	h('section', h('h2', h('b', T.live.nextMember)), h('p', T.live.reason(member)), workerRefusals(member));
