@@ -24,6 +24,7 @@ EXTRA_DIST += \
 	%D%/console/pages.py \
 	%D%/console/test_actions.py \
 	%D%/console/test_budgets.py \
+	%D%/console/test_details.py \
 	%D%/console/test_jobs.py \
 	%D%/console/test_pages.py \
 	%D%/console/test_reading.py \
