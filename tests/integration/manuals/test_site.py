@@ -126,6 +126,9 @@ class Site(unittest.TestCase):
             title = strip_tags(re.search(r"<h1.*</h1>", read_article(self.site, path.stem))[0])
             self.assertNotRegex(title, r"\(\d\)")
             self.assertIn("<title>%s - zkq %s" % (title, version), path.read_text("utf-8"))
+            # Screen readers expect that headings skip no level, and axe-core examines only some of the pages.
+            levels = [int(level) for level in re.findall(r"<h(\d)", read_article(self.site, path.stem))]
+            self.assertLessEqual(max(b - a for a, b in zip(levels, levels[1:])), 1, path.name)
         self.assertIn("Send files to tasks, and get their output files back.", read_article(self.site, "zkq-files.7"))
         self.assertIn('<a href="zkq-files.7.html">Files</a>: send files', read_article(self.site, "contents"))
 
