@@ -2180,7 +2180,7 @@ END_TEST
 START_TEST(test_invalid_schedules)
 {
 	static const char *const wrong[] = { "", "{\"v\":1}",
-		"{\"v\":1,\"times\":\"@never\",\"task\":{\"argv\":[\"true\"]}}",
+		"{\"v\":1,\"times\":\"@reboot\",\"task\":{\"argv\":[\"true\"]}}",
 		"{\"v\":1,\"times\":\"@every 2s\",\"task\":{\"argv\":[]}}" };
 
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
