@@ -91,7 +91,7 @@ class LaterVersion(unittest.TestCase):
             edit(cluster, path, later=LATER)
             client.zkq("cron", "apply", "-", text="schedules:\n  job: {at: '@yearly', tz: UTC, shell: echo}\n")
             self.assertEqual(cluster.record(path)["later"], LATER)
-            edit(cluster, path, v=2)
+            edit(cluster, path, v=3)  # 2 is the version of a stored job
             self.assertIn("newer version", client.zkq("cron", "set", "job", "--at=@yearly", "true", code=65).stderr)
             client.zkq("cron", "set", "job", "--replace", "--at=@yearly", "true")
 

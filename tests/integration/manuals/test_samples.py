@@ -77,6 +77,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-task.5", "TYPE FLAGS "): "the format of a line",
     ("zkq-show.1", "Process "): "one line of the output; worker/test_measuring.py checks it",
     ("zkq-http.7", "curl ... |"): "part of a script; test_cookbook.py runs it with the recipe for CI",
+    ("zkq-http.7", 'curl -H "Authorization: Bearer $(cat'): "needs a users file; test_cookbook.py uses this route",
     ("zkq-http.7", '{"script":'): "a request body; http_api/test_routes.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
