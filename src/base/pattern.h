@@ -14,6 +14,8 @@
 
 #define PATTERN_BYTES_MAX 200
 #define PATTERN_VALUE_BYTES_MAX 1024
+/* A value needs one of these characters to end a quotation, or to run a command, in the text of a script. */
+#define SHELL_SYNTAX "$`'\";&|<>()"
 
 /* Returns NULL if the pattern is valid, or else a static text that names the mistake and what to write instead. */
 const char *pattern_check(const char *pattern);

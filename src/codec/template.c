@@ -29,7 +29,6 @@
 #define VARIABLE_NAME_MAX 256 /* a longer word is assumed to be a variable, which is always safe */
 #define COLUMN_DIGITS_MAX 3
 #define REFERENCE_BYTES 32           /* overhead per substituted value, for its shell variable reference */
-#define VARIABLE_DEPTH_MAX 32        /* length of a chain of variables that refer to each other */
 #define VARIABLE_BYTES_MAX (1 << 20) /* total size of the values that replace references */
 
 /* How the expanded text will be interpreted. */
@@ -684,10 +683,10 @@ expand_entry(struct variables *variables, size_t position)
 	if (variables->entries[position])
 		return variables->entries[position];
 	const char *name = arena_copy(expansion->arena, entry, strcspn(entry, "="));
-	if (++variables->depth > VARIABLE_DEPTH_MAX)
+	if (++variables->depth > TEMPLATE_VARIABLE_DEPTH_MAX)
 		expansion->why = arena_printf(expansion->arena,
 		    "env: %.64s is in a cycle of variables, or a chain of more than %d; give one of them a value", name,
-		    VARIABLE_DEPTH_MAX);
+		    TEMPLATE_VARIABLE_DEPTH_MAX);
 	variables->entries[position] = expand_references(variables, name, entry, SYNTAX_PLAIN);
 	variables->depth--;
 	return variables->entries[position];

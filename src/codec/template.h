@@ -8,6 +8,8 @@
 
 #include "codec/json.h"
 
+#define TEMPLATE_VARIABLE_DEPTH_MAX 32 /* length of a chain of variables that refer to each other */
+
 /* The values that are substituted for one member of an array. */
 struct template_values {
 	int index;

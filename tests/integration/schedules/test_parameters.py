@@ -63,7 +63,10 @@ class Values(unittest.TestCase):
                 "script": script,
                 "array": {**script, "array": "1-2"},
                 "stages": {"stages": {"a": script, "b": script}},
-                "derived": {"env": {"U": "$T"}, "command": ["./show.sh", "$U"]},
+                "derived": {
+                    "env": {"U": "$T"},
+                    "shell": 'printf %s "$U" | cmp - "$DIR/expected"; test ! -e "$DIR/fail"',
+                },
                 "machines": {**script, "all-workers": "true"},
             }
             parameters = {"T": {"pattern": ".*", "default": "unused"}}
@@ -175,6 +178,21 @@ class Declarations(unittest.TestCase):
             self.assertEqual(json.loads(team.zkq("cron", "list", "--json").stdout)["items"], [])
             team.apply(good={"parameters": {"ENV": None, "a_1": {"choices": [""], "default": ""}}, "command": "true"})
             team.start("good", "--wait", ENV="prod")
+
+    def test_free_text_is_only_a_whole_argument(self):
+        """The worker inserts the value itself into the words of a command, and any program may evaluate them."""
+        with start_team() as team:
+            for fields in (
+                {"command": ["flock", "--timeout", "5", "lock", "-c", 'echo "$T"']},
+                {"command": ["python3", "-c", 'print("${T}")']},
+                {"env": {"A": "$B", "B": 'echo "$T"'}, "command": ["sg", "root", "$A"]},
+                {"stages": {"a": {"shell": "true"}, "b": {"array": "1-2", "command": ["echo", "{}$T"]}}},
+            ):
+                refused = team.apply(code=65, job={"parameters": FREE_TEXT, **fields})
+                self.assertIn("inside a longer argument", refused.stderr)
+                team.apply(job={"parameters": {"T": {"pattern": r"[\w ]+"}}, **fields})
+            team.apply(job={"parameters": FREE_TEXT, "env": {"TT": "x"}, "command": ["echo", "$T", "=$TT", "$$T"]})
+            self.assertEqual(team.output("job", T="$(id)"), "$(id) =x $T\n")
 
     def test_apply_and_export(self):
         with start_team() as team:
