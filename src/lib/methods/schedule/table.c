@@ -90,6 +90,7 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 
 	schedule->is_valid = true;
 	schedule->record = znode->record.schedule;
+	schedule->created_ms = schedule->record.created_ms ? schedule->record.created_ms : znode->stat.ctime_ms;
 	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
 	schedule_restart_cursor(&schedule->record, znode->stat.mtime_ms, false, &schedule->table);
 

@@ -19,6 +19,7 @@ int tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor 
 struct loaded_schedule {
 	bool is_valid; /* otherwise the other members are empty */
 	struct rec_schedule record;
+	int64_t created_ms; /* on the server clock */
 	struct calendar calendar;
 	struct rec_cursor table;
 };
