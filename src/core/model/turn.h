@@ -24,6 +24,19 @@ struct turn {
 	int64_t variant;  /* as in struct rec_try */
 };
 
+/*
+ * The width of a manual try, which belongs to no backfill. Clients before 1.2 write 0 instead, also in the retry of a
+ * try that had this width, and all versions ignore the value otherwise.
+ */
+#define TURN_MANUAL_WIDTH 1
+
+/* Returns whether a client that does not know the rules for stored jobs has submitted this manual try. */
+static inline bool
+turn_is_unchecked(const struct turn *turn)
+{
+	return turn->trigger == RUN_MANUAL && turn->width != TURN_MANUAL_WIDTH;
+}
+
 /* Returns the text, such as "nightly.1767225600000.dw.0.0", in arena. */
 const char *turn_format(struct arena *arena, const struct turn *turn);
 /* Returns false if the text is invalid. Does not validate the name of the schedule. */

@@ -46,6 +46,29 @@ class StoredJobs(unittest.TestCase):
                 remote.zkq("cron", "run", "--wait", "refund", "-eORDER=9")
                 self.assertNotEqual(remote.zkq("cron", "run", "restart", "-eORDER=9", code=None).returncode, 0)
 
+    def test_retry_of_an_old_client_does_not_run(self):
+        with mixed.Cluster(NEW) as cluster:
+            cluster.start_all()
+            team = Team(cluster, "team", NEW, by_url=False)
+            team.apply(refund=REFUND, restart=RESTART)
+            for order, version in enumerate((V1_0, V1_1)):
+                old = mixed.Client(cluster, "old%d" % order, version, by_url=False)
+                for name, *options in ["refund"], ["restart", "--all-workers"]:
+                    failed = team.fail_run(name, *options, ORDER=order)
+                    team.start(name, "--wait", *options, ORDER=order)
+                    before = team.ledger()
+                    retry = old.zkq("retry", failed).stdout.strip()
+                    self.assertNotEqual(team.zkq("wait", retry, code=None).returncode, 0)
+                    self.assertIn("zkq 1.2 or later", team.task(retry)["reason"])
+                    self.assertIn("has succeeded", team.refusal("retry", retry, code=1))
+                    self.assertEqual(team.ledger(), before)
+
+                # If the work remains to be done, a new client can still do it.
+                retry = old.zkq("retry", team.fail_run("refund", ORDER=10 + order)).stdout.strip()
+                team.await_state(retry, "skipped")
+                team.zkq("retry", "--wait", retry)
+                self.assertEqual(team.open_failures("refund"), [])
+
     def test_old_web_stores_nothing_partly(self):
         for version in V1_0, V1_1:
             with mixed.Cluster(NEW) as cluster:

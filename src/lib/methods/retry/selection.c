@@ -201,7 +201,7 @@ retry_make_turn(const struct retry_task *task, struct turn *turn)
 		*turn = derive_turn(task);
 	strcpy(turn->schedule, name);
 	turn->backfill = 0;
-	turn->width = 0;
+	turn->width = turn->trigger == RUN_MANUAL ? TURN_MANUAL_WIDTH : 0;
 	return true;
 }
 
