@@ -459,11 +459,20 @@ class Limits(Case):
 
 
 class Outages(Case):
-    def lose_reply(self, arguments, has_run):
-        """Kills the server after it has run a request, whose reply the client does not get."""
-        self.zkq.forwarder.swallow(DOWN)
+    def lose_reply(self, arguments, has_run, method=b""):
+        """Kills the server after it has run a request, whose reply the client does not get. If a method is given, the
+        client gets the replies to its earlier requests."""
+        forwarder, pass_on = self.zkq.forwarder, self.zkq.forwarder.pass_on
+
+        def swallow_after_method(pair, way, data):
+            if way == UP and method in data:
+                forwarder.swallow(DOWN)
+            return pass_on(pair, way, data)
+
+        forwarder.pass_on = swallow_after_method
         process = self.zkq.start(*arguments, "--timeout=2m")
         self.cluster.wait(has_run, 60, "the request has run")
+        forwarder.pass_on = pass_on
         self.zkq.restart(Web.kill)
         return finish(process)
 
@@ -477,9 +486,8 @@ class Outages(Case):
             self.assertIn(self.list_tasks("-n", name)[0]["id"], output)
             self.assertIn('"existed":false', output)
         self.cluster.zkq("cron", "set", "yearly", "--at=0 0 1 1 *", "--", "true")
-        self.expect(
-            self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown"
-        )
+        outcome = self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly"), b"schedule.run")
+        self.expect(outcome, 75, "outcome unknown")
         self.assertEqual(len(self.list_tasks("-n", "yearly")), 1)
 
     def test_connection_is_closed_within_the_header(self):

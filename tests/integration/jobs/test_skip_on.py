@@ -238,7 +238,7 @@ stages:
             (single, "cron", "set", "s", *daily(2), "--skip-on=99", "--array=1-2", "true"),
             (single, "submit", "--skip-on=99", "--commands=items"),
             ("all.workers", "submit", "--skip-on=99", "--all-workers", "true"),
-            ("all.workers", "cron", "set", "s", *daily(2), "--skip-on=99", "--all-workers", "true"),
+            (single, "cron", "set", "s", *daily(2), "--skip-on=99", "--all-workers", "true"),
             ("restarts after every exit", "submit", "--skip-on=99", "--restart=always", "true"),
             ("1 to 123", "submit", "--skip-on=0", "--file=p.yaml"),
             ("1 to 123", "submit", "--skip-on=124", "--file=p.yaml"),

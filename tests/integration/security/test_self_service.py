@@ -430,6 +430,7 @@ class Attacks(SelfServiceCase):
         self.refuse("anna", path + "?name=private", {"env": ORDER})
 
     def check_jobs(self):
+        self.store(refund2={"command": "true"})
         for job in (
             "private",
             "s-timed",
