@@ -515,7 +515,8 @@ def test_stored_job(client, name):
         job.run(env={"ORDER": "17"})
     job.resume()
 
-    job = client.set_schedule(name, "never", ["true"], all_workers=True, max_running=1, max_fails=0)
+    # The cluster still remembers the workers that other tests have started.
+    job = client.set_schedule(name, "never", ["true"], all_workers=True, where="worker==w1", max_running=1, max_fails=0)
     assert job.workers() == [{"name": "w1", "available": True}]
     with pytest.raises(zkq.Invalid, match="name those that you mean"):
         job.run()
