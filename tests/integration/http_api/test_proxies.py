@@ -344,7 +344,7 @@ class SingleSignOn(usersfile.UsersCase):
         self.assertEqual(self.request("bob", "/v1/queues/render/schedules/refund", job, "PUT").status, 201)
         write(self.users_file, read(self.users_file) + "carol@example.org render/refund never proxy\n", 0o640)
         page.use_proxy(page.origin, password)
-        page.open("/")
+        page.open("/start")
         page.use_single_sign_on()
         page.wait_for_text("Start refund", "Sign out (carol@example.org)")
         page.driver.find_element("id", "parameter-ORDER").send_keys("17\n")
