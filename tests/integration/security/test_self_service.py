@@ -124,9 +124,6 @@ class Service(SelfServiceCase):
         self.hold_task("mixed", "sales")
         for arguments in ["status"], ["cron", "run", "refund", "-eORDER=200003"], ["run", "true"]:
             self.assertRegex(self.run_as("anna", *arguments, code=None), "page /start .* curl")
-        for arguments in "", "os.environ['ZKQ_URL']":
-            program = "import os, zkq; zkq.Client(%s).run(['true'])" % arguments
-            self.assertRegex(self.run_as("anna", program, program=PYTHON, code=1), "page /start .* curl")
 
     def test_retries_and_history(self):
         """The user sees only the state of the team's latest retry, also after the results have left ZooKeeper."""
@@ -251,6 +248,17 @@ class Service(SelfServiceCase):
             self.assertEqual(held[-1], 0, held)
             self.ask("bob", "/v1/queues/render")
             self.hold_task("bob")
+
+
+@stories.direct
+class PythonClient(SelfServiceCase):
+    """This is not among the sanitized tests, because Python cannot load a library that was built with ASan."""
+
+    def test_error_names_the_page(self):
+        with self.serve_jobs():
+            for arguments in "", "os.environ['ZKQ_URL']":
+                program = "import os, zkq; zkq.Client(%s).run(['true'])" % arguments
+                self.assertRegex(self.run_as("anna", program, program=PYTHON, code=1), "page /start .* curl")
 
 
 @stories.direct
