@@ -19,7 +19,7 @@
 #define MARKER "#SBATCH"
 #define CONVERTER "/examples/zkq-from-sbatch" /* below the directory of the documentation */
 
-/* What the lines before the first command contain. */
+/* The directives in a script's lines before its first command. */
 struct header {
 	json_t *options; /* the value of each option of sbatch, by its spelling: "-t", "--time" */
 	bool has_directives;

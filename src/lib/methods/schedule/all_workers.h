@@ -10,7 +10,7 @@
 
 #include "lib/handle/method.h"
 
-/* What the record of such a job defines. */
+/* The definition of such a job, from its record. */
 struct all_workers_job {
 	const char *queue, *name;
 	const char *task;     /* JSON, with the name, the description and the hooks of the job */
