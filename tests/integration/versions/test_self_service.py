@@ -31,7 +31,10 @@ class SelfService(SelfServiceCase):
             self.assertRegex(message, "page /start .* curl")
 
     def check_retry(self, version, old):
-        """An old client keeps the person of the first try in its retry, which must not make it the user's own run."""
+        """
+        An old client keeps the person of the first try in its retry, which must not make it the user's own run. The
+        leader skips that retry, because the client has not checked it.
+        """
         direct = {
             "ZKQ_URL": "",
             "ZKQ_ZK": self.cluster.environment["ZKQ_ZK"],
@@ -41,7 +44,7 @@ class SelfService(SelfServiceCase):
         retry = self.run_as("bob", "retry", "-eX=correction", run, program=old, **direct).split()[-1]
         self.cluster.result(retry, DEADLINE_S)
         runs = self.list_runs("anna", "s-fail")
-        self.assertEqual((runs[run]["retry_state"], retry in runs), ("done", False))
+        self.assertEqual((runs[run]["retry_state"], retry in runs), ("skipped", False))
         self.ask("anna", job_path("s-fail", "runs", retry, "output"), status=404)
 
     def test_old_server(self):
