@@ -313,5 +313,6 @@ class Corrections(unittest.TestCase):
 
             team.apply(refund={**REFUND, "parameters": {**declared, "ORDER": {"pattern": r"\d{6}"}, "NEW": None}})
             team.zkq("retry", "--wait", first)  # a plain retry is not checked again
-            team.zkq("retry", "--wait", "--reread", second, "-eORDER=200000", "-eNEW=x")
+            # That success cannot be compared with a failure from before the change.
+            team.zkq("retry", "--wait", "--reread", "--again", second, "-eORDER=200000", "-eNEW=x")
             self.assertEqual(team.ledger(), ["1 apply", "200000 apply"])
