@@ -535,18 +535,24 @@ expect_reason(uint64_t serial, enum reason reason)
 	truth_free(&truth);
 }
 
-/* The large task waits for w1, and the small one could run on w2. They share a mutex, or a queue with a limit of 1. */
+/*
+ * The large task waits for w1, and the small one could run on w2. They share a queue with a limit of 1, a mutex, or a
+ * limit that an operator has set for all queues.
+ */
 START_TEST(mutex_is_kept_until_the_task_in_the_way_is_long)
 {
 	begin(2, 4);
 	if (!_i)
 		person_configure(story_cluster(story), "default", "{\"v\":1,\"limit\":1}");
+	if (_i == 2)
+		person_make(story_cluster(story), SIM_ROOT "/limits/db", "{\"v\":1,\"max\":1}");
 	add((struct flood){ "second", 1, .run_ms = ENDLESS_MS, .count = 1, .only_on = 1 });
 	add((struct flood){ "default", 4, .run_ms = MINUTE_MS, .count = 1, .only_on = 1, .limited = _i });
 	run_ms(PAST_RESERVATION_MS);
 	const uint64_t small = add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .limited = _i });
-	const uint64_t urgent =
-	    add((struct flood){ "default", 1, .run_ms = MINUTE_MS, .count = 1, .urgency = 1, .limited = _i });
+	/* If this task could also run on w1, the reservation would keep no place at all. */
+	const uint64_t urgent = add((struct flood){
+	    "default", 1, .run_ms = MINUTE_MS, .count = 1, .urgency = 1, .only_on = 2, .limited = _i });
 	ck_assert(starvation_has_started(floods, urgent));
 	run_ms(59 * MINUTE_MS - PAST_RESERVATION_MS);
 	expect_reason(small, REASON_LIMIT);
@@ -594,7 +600,7 @@ story_share(void)
 	tcase_add_test(tcase, shares_are_reported);
 	tcase_add_test(tcase, shares_are_published_only_when_they_change);
 	tcase_add_test(tcase, reservations_are_reported);
-	tcase_add_loop_test(tcase, mutex_is_kept_until_the_task_in_the_way_is_long, 0, 2);
+	tcase_add_loop_test(tcase, mutex_is_kept_until_the_task_in_the_way_is_long, 0, 3);
 	tcase_add_test(tcase, mutex_starts_overdue_tasks_of_different_classes_in_order);
 	suite_add_tcase(suite, tcase);
 	return suite;

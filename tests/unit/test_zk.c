@@ -617,6 +617,22 @@ START_TEST(operations_in_flight_are_limited)
 }
 END_TEST
 
+START_TEST(new_session_has_the_whole_window)
+{
+	begin();
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX);
+	say_state(SESSION_EXPIRED, 0);
+	expect("uE");
+	wait_for(2, &opened);
+	say_state(SESSION_CONNECTED, 2);
+	expect("C");
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX / 2);
+	send_deletions(OPERATIONS_IN_FLIGHT_MAX / 2);
+	ck_assert_int_eq(out_count, 2);
+	end("uu");
+}
+END_TEST
+
 START_TEST(dispatch_is_bounded)
 {
 	begin();
@@ -986,6 +1002,7 @@ main(void)
 	tcase_add_test(cases, half_sent);
 	tcase_add_test(cases, requests_in_flight_are_limited);
 	tcase_add_test(cases, operations_in_flight_are_limited);
+	tcase_add_test(cases, new_session_has_the_whole_window);
 	tcase_add_test(cases, dispatch_is_bounded);
 	tcase_add_test(cases, creates_wait_for_the_keys);
 	tcase_add_test(cases, new_root_is_refused_only_at_the_second_check);

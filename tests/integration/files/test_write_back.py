@@ -728,15 +728,17 @@ stages:
             self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
 
     def test_old_files_of_a_member_without_a_result_are_not_restored(self):
-        """Stage "all" returns the whole directory. The retry that gives up "own" is continued by a plain one."""
+        """Stage "all" returns the whole directory. The retry that gives up "own" is continued by a plain one. The
+        error does not name a directory in which a later stage has written a file."""
         text = """send: out
 stages:
   all: {shell: test -e %s, return: out}
   check: {shell: exit %d, skip-on: 99}
   own: {after: check, items: [a, b], shell: 'false {}', return: 'out/{}'}
+  later: {after: all, shell: printf written >out/sub/new, return: out/sub/new}
 """
         for code, named, restored in (99, "out/a/old", {"kept": "out/kept"}), (0, "out/a/old, out/kept", {}):
-            client = self.new_client("out/a/old", "out/kept")
+            client = self.new_client("out/a/old", "out/kept", "out/sub/new")
             fixed = client.directory + ".fixed"
             client.write("p.yaml", text % (fixed, code))
             client.zkq("run", "p.yaml", code=1)
@@ -746,10 +748,10 @@ stages:
             shutil.rmtree(client.path("out"))
             done = client.zkq("retry", "-qf", "last", code=125)
             self.assertIn(" not restored: %s;" % named, done.stderr)
-            self.assertEqual(read_files(client.path("out")), restored)
+            self.assertEqual(read_files(client.path("out")), {**restored, "sub/new": "written"})
             self.assertFalse(os.path.exists(client.path("out/a")))
             client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
-            self.assertEqual(sorted(read_files(client.path("out"))), ["a/old", "kept"])
+            self.assertEqual(sorted(read_files(client.path("out"))), ["a/old", "kept", "sub/new"])
 
     def test_only_a_given_up_member_may_lack_its_file(self):
         client = self.new_client("in/1", "in/2", "in/3")
