@@ -27,6 +27,16 @@ struct run_page {
 	int rounds;
 };
 
+/*
+ * Responds with the error of a reply or an item if it is a failure of the server, such as an unreadable history, and
+ * returns whether it has done so. object may be NULL.
+ */
+static bool
+pass_server_error(struct exchange *exchange, const json_t *object)
+{
+	return reply_status(object) >= 500 && exchange_pass_error(exchange, object);
+}
+
 /* ---- ownership ---- */
 
 /*
@@ -73,10 +83,8 @@ own_run_take(struct exchange *exchange, const json_t *reply)
 	const json_t *task = get_element(reply, "items", 0);
 
 	/* An ambiguous prefix is refused like an unknown one, or it would reveal the ids of other tasks. */
-	if (reply_status(reply) >= 500) {
-		exchange_pass_error(exchange, reply);
+	if (pass_server_error(exchange, reply) || pass_server_error(exchange, task))
 		return NULL;
-	}
 	if (has_string(task, "id", get_string(exchange->parameters, "run")) && is_own_run(exchange, task))
 		return task;
 	start_refuse_unknown(exchange);
@@ -176,8 +184,14 @@ follow_retries(struct exchange *exchange)
 static bool
 has_stopped_early(const json_t *list)
 {
-	return get_count(list, "unexamined") > 0 || json_object_get(list, "history_searched_since") ||
-	    json_object_get(list, "history_error");
+	return get_count(list, "unexamined") > 0 || json_object_get(list, "history_searched_since");
+}
+
+/* Even a full list can lack runs, because old failures stay in ZooKeeper for longer than recent successes. */
+static bool
+lacks_records(const json_t *list)
+{
+	return json_object_get(list, "history_error") || get_element(list, "history_losses", 0);
 }
 
 static void
@@ -191,7 +205,7 @@ on_runs(struct exchange *exchange, json_t *reply)
 	EACH_ITEM (task, json_object_get(reply, "items"))
 		if (is_own_run(exchange, task))
 			describe_run(exchange, add_value(runs, json_object()), task);
-	if (json_array_size(runs) < RUNS_SHOWN && has_stopped_early(reply))
+	if (lacks_records(reply) || (json_array_size(runs) < RUNS_SHOWN && has_stopped_early(reply)))
 		put_bool(page->body, "incomplete", true);
 	follow_retries(exchange);
 }
@@ -226,6 +240,8 @@ on_members(struct exchange *exchange, json_t *reply)
 	if (exchange_pass_error(exchange, reply))
 		return;
 	EACH_ITEM (member, json_object_get(reply, "items")) {
+		if (pass_server_error(exchange, member))
+			return;
 		if (json_object_get(member, "error"))
 			continue;
 		json_t *copy = copy_members(json_object(), member, MEMBER_FIELDS);
@@ -273,9 +289,12 @@ send_output(struct exchange *exchange)
 	serve_output(exchange);
 }
 
+/* An item with an error matters only if the wanted member is not found, so it is kept in a parameter until then. */
 static void
 note_output_member(struct exchange *exchange, json_t *member)
 {
+	if (json_object_get(member, "error"))
+		json_object_set(exchange->parameters, "failed_item", member);
 	if (get_int(member, "member", -1) == get_int(exchange->parameters, "member", 0))
 		copy_members(exchange->parameters, member, "id");
 }
@@ -288,7 +307,7 @@ on_output_members(struct exchange *exchange, json_t *reply)
 		return;
 	if (get_string(exchange->parameters, "id"))
 		send_output(exchange);
-	else
+	else if (!pass_server_error(exchange, json_object_get(exchange->parameters, "failed_item")))
 		exchange_fail(exchange, "NotFound", "the run has no such member, or its result has been removed");
 }
 

@@ -130,7 +130,7 @@ class Service(SelfServiceCase):
         script = 'echo "n=$N x=$X"; test "$X" = good-%s' % SECRET
         parameters = {"N": {}, "X": {"default": "none"}}
         with self.serve_jobs() as cluster:
-            cluster.store()
+            store = cluster.store(twin=False)
             self.run_as("ops", "queue", "set", "render", "--keep-history=400d")
             self.store(
                 s_task={"parameters": parameters, "shell": script},
@@ -152,6 +152,27 @@ class Service(SelfServiceCase):
             self.assertTrue(self.ask("bob", "/v1/tasks/" + chains["s-task"][0])["from_history"])
             for job, chain in chains.items():
                 self.check_chain(job, chain, "done")
+            self.check_missing_records(store, chains["s-task"][0])
+
+    def check_missing_records(self, store, recorded):
+        """If the history has lost records or cannot be read, no list looks complete, and no run or member is denied."""
+        cluster, runs = self.cluster, job_path("s-task", "runs")
+        self.store(s_pair={"array": "1-2", "shell": "echo {}"}, s_live={"array": "1-2", "shell": "sleep 600"})
+        pair, live = self.finish_job("anna", "s-pair"), self.start_job("anna", "s-live")
+        historyfiles.remove_results(cluster, pair.split(".")[-1] + "_1", queue="render")
+
+        for gaps, is_incomplete in ([{"until": "2999-01-01T00:00:00Z", "lost": True}], True), ([], None):
+            note = json.dumps({"v": 1, "history_gaps": gaps})
+            cluster.client.set(cluster.root + "/queues/render/cursors", note.encode())
+            self.assertEqual(json.loads(self.ask("anna", runs).body).get("incomplete"), is_incomplete)
+
+        store.terminate()
+        self.assertTrue(self.ask("anna", runs)["incomplete"])
+        self.ask("anna", job_path("s-task", "runs", recorded), status=503)
+        self.ask("anna", job_path("s-pair", "runs", pair), status=503)
+        self.ask("anna", job_path("s-pair", "runs", pair, "output") + "?member=1", status=503)
+        self.assertEqual(self.output("anna", "s-pair", pair, "?member=2"), "2\n")
+        self.assertEqual(len(self.ask("anna", job_path("s-live", "runs", live))["members"]), 2)
 
     def check_chain(self, job, chain, retry_state):
         own, *retries = chain
