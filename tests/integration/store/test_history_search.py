@@ -181,16 +181,18 @@ class Search(Case):
             self.check("results --count=4 --history", first)
 
     def test_runs(self):
-        def run(name, days_ago):
-            task = self.zkq("cron", "run", "--wait", "--date=" + day(days_ago), name).stdout.split()[0]
+        def run(name, days_ago=None):
+            options = ["--date=" + day(days_ago)] if days_ago else []
+            task = self.zkq("cron", "run", "--wait", *options, name).stdout.split()[0]
             rows = lambda: json.loads(self.zkq("cron", "show", "--json", name).stdout)["items"][0]["last"]
             self.cluster.wait(lambda: not any(row.get("live") for row in rows()), DEADLINE_S, "the outcome is noted")
             return task
 
-        for name in "load", "mart", "fresh":
+        for name in "load", "mart", "fresh", "manual":
             self.zkq("cron", "set", name, "--at=02:30", "--tz=UTC", "true")
             self.zkq("cron", "pause", name)
         latest, only, backfill, fresh = run("load", 2), run("mart", 2), run("load", 5), run("fresh", 2)
+        manual = run("manual")
         self.dispatcher.terminate()
         self.remove(latest, only)
         self.check("status -q load mart", [latest, only])
@@ -198,7 +200,7 @@ class Search(Case):
         self.assertIn(HINT, self.zkq("retry", "load@" + day(2), code=1).stderr)
 
         self.store.terminate()
-        self.check("status -q fresh load@" + day(5), [fresh, backfill])
+        self.check("status -q fresh manual load@" + day(5), [fresh, manual, backfill])
         self.zkq("status", "load@" + day(2), code=69)
 
     def test_losses(self):
