@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/exit_codes.h"
 #include "base/size.h"
 #include "base/words.h"
 #include "cli/common/causes.h"
@@ -13,6 +14,7 @@
 #include "cli/task/task_detail.h"
 
 static bool brief;
+static int stages_code; /* the exit code for an unreadable history that the stages of a job have needed */
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
@@ -303,10 +305,13 @@ static void
 print_stages(const char *id)
 {
 	json_t *reply;
+	const int error = cli_try("job.get", json_pack("{ss sb}", "id", id, "exact", true), NULL, NULL, &reply);
 
-	if (cli_try("job.get", json_pack("{ss sb}", "id", id, "exact", true), NULL, NULL, &reply) != ZKQ_OK)
+	if (error != ZKQ_OK)
 		cli_message("%s: cannot read the stages: %s", id,
 		    print_advice(get_string(json_object_get(reply, "error"), "message")));
+	if (error == ZKQ_ESTOREDOWN || error == ZKQ_EDAMAGED)
+		stages_code = cli_exit_code(json_object_get(reply, "error"));
 
 	json_t *stages = json_object_get(reply, "stages");
 	if (json_array_size(stages) > 1) {
@@ -457,7 +462,7 @@ show_tasks(int argc, char **argv)
 	const int code = task_query("task.get", request, argv, print_task, brief ? NULL : &measurer);
 
 	measure_free(&measurer);
-	return code;
+	return code != EXIT_OK ? code : stages_code;
 }
 
 const struct command command_show = {

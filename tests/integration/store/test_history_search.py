@@ -203,6 +203,15 @@ class Search(Case):
         self.check("status -q fresh manual load@" + day(5), [fresh, manual, backfill])
         self.zkq("status", "load@" + day(2), code=69)
 
+    def test_show_fails_if_the_stages_need_the_store(self):
+        job = self.run_task("--array=1-2", "true")
+        self.dispatcher.terminate()
+        self.remove(job + "_1")
+        self.zkq("show", job)
+        self.store.terminate()
+        self.assertIn("cannot read the history", self.zkq("show", job, code=69).stderr)
+        self.zkq("show", "--short", job)
+
     def test_losses(self):
         def note(first, last, **more):
             gap = {"until": day(last) + "T00:00:00Z"} | ({"from": day(first) + "T00:00:00Z"} if first else {})
