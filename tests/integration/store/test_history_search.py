@@ -249,6 +249,22 @@ class Search(Case):
         self.store.terminate()
         self.check("status --since=1d", [recent])
 
+    def test_restore_that_the_store_notices_raises_the_horizon(self):
+        recent, newer = self.plant_old_tasks(), "default.902.cccccccccccc"
+        self.plant("902/%s.0" % day(2), make_line(newer, day(2)))
+        self.check("status --since=5d", [recent])
+        # The store seems to have made comparisons that the tree does not know.
+        self.cluster.objects.write(self.name_file("").replace("/history/", "/compared/1000"), b"")
+        historyfiles.compare(self.cluster, self.store)
+        self.check("status --since=5d", [recent, newer], LOSS)
+
+    def test_each_state_is_found(self):
+        states = "done", "failed", "timeout", "cancelled", "lost", "expired", "skipped"
+        ids = {state: "default.900." + state.ljust(12, "0") for state in states}
+        self.plant("900/%s.0" % day(20), *(make_line(ids[state], day(20), state=state) for state in states))
+        for state in states:
+            self.check("status --history --state=" + state, [ids[state]])
+
     def test_restore_before_the_history_is_no_loss(self):
         def note_restore():
             root, now = self.cluster.root, datetime.datetime.now(datetime.timezone.utc)
