@@ -85,8 +85,10 @@ keep_pause(struct tree_snapshot *snapshot, const struct zk_reply *reply)
 }
 
 static void
-keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply)
+keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply, const char *json)
 {
+	static const struct rec_worker nothing = { 0 };
+	const struct rec_worker *decoded = reply->bad ? &nothing : &reply->record.worker;
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(snapshot->records, reply->node.worker, record);
@@ -97,8 +99,10 @@ keep_worker(struct tree_snapshot *snapshot, const struct zk_reply *reply)
 	}
 	record->bad = reply->bad;
 	record->ctime_ms = reply->stat.ctime_ms;
-	if (!reply->bad)
-		record->record = reply->record.worker;
+	record->json = reply->bad ? NULL : json;
+	memcpy(record->inc, decoded->inc, sizeof record->inc);
+	record->slots = decoded->slots;
+	record->unserved = decoded->unserved;
 }
 
 static void
@@ -131,7 +135,7 @@ decode_raw(struct tree_snapshot *snapshot, struct zk_reply *reply)
 
 	reply->bad = !record_decode(&snapshot->arena, kind, json, len, &reply->record, &why);
 	if (kind == REC_WORKER)
-		keep_worker(snapshot, reply);
+		keep_worker(snapshot, reply, json);
 	else if (kind == REC_QUEUE)
 		keep_queue(snapshot, reply, json);
 	else
@@ -340,7 +344,7 @@ tree_snapshot_record(const struct tree_snapshot *snapshot, const struct worker *
 	HASH_FIND_STR(snapshot->records, worker->name, record);
 	if (!record || worker->live != LIVE_PRESENT)
 		return NULL;
-	if (!record->bad && strcmp(record->record.inc, worker->inc) != 0)
+	if (!record->bad && strcmp(record->inc, worker->inc) != 0)
 		return NULL;
 	return record;
 }

@@ -18,12 +18,15 @@ struct snapshot_report {
 	int64_t mtime_ms;
 };
 
-/* The record of a worker, and its drain. */
+/* The record of a worker, and its drain. A whole struct rec_worker would take 5 kB, mostly for unused labels. */
 struct snapshot_record {
 	char name[WORKER_NAME_MAX + 1];
 	UT_hash_handle hh;
-	struct rec_worker record;
-	bool bad;
+	bool bad; /* the record is invalid, and the next four members are empty */
+	const char *json;
+	char inc[INC_MAX + 1];
+	int slots;
+	const char *unserved;
 	int64_t ctime_ms;
 	struct rec_drain drain; /* the drain that an operator has requested; zero = none */
 };

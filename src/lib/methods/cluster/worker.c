@@ -156,7 +156,13 @@ add_identity(json_t *item, const struct rec_worker *record)
 static void
 add_record(const struct zkq_call *call, json_t *item, const struct snapshot_record *seen, const struct worker *worker)
 {
-	const struct rec_worker *record = &seen->record;
+	struct arena arena = { 0 };
+	struct record decoded = { 0 };
+	const struct rec_worker *record = &decoded.worker;
+	const char *why;
+
+	if (seen->json)
+		record_decode(&arena, REC_WORKER, seen->json, strlen(seen->json), &decoded, &why);
 
 	add_identity(item, record);
 	put_string(item, "log", record->log);
@@ -170,6 +176,7 @@ add_record(const struct zkq_call *call, json_t *item, const struct snapshot_reco
 	add_resources(item, &record->resources, &worker->place.taken);
 	if (seen->drain.at_wall_ms)
 		put_value(item, "drain", describe_drain(call, &seen->drain, seen->drain.at_wall_ms));
+	arena_free(&arena);
 }
 
 /* Returns NULL if the worker is healthy. */
@@ -208,7 +215,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	put_string(item, "name", worker->name);
 	put_string(item, "state", state);
 	put_string(item, "unhealthy_reason", unhealthy_reason);
-	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
+	put_int(item, "slots", record && !record->bad ? record->slots : worker->slots);
 	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
 	put_int(item, "running", (int64_t)worker->unresolved);
 	put_int(item, "unstarted", count_unstarted(worker));
