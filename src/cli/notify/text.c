@@ -51,10 +51,15 @@ static void __attribute__((format(printf, 2, 3))) print_line(FILE *out, const ch
 	free(text);
 }
 
+/* The run of a schedule is named after that schedule, unless its own name also has the values of its parameters. */
 static const char *
 name_of(const json_t *event)
 {
-	return get_string_or(event, "schedule", get_string_or(event, "name", get_string_or(event, "id", "-")));
+	const char *schedule = get_string(event, "schedule");
+	const char *name = get_string_or(event, "name", get_string_or(event, "id", "-"));
+	const bool has_values = schedule && has_prefix(name, schedule) && strchr(name, '=');
+
+	return schedule && !has_values ? schedule : name;
 }
 
 /* Returns the object that has the exit status and the output: the first failed member of a job, or the event itself. */

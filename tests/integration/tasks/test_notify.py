@@ -302,6 +302,21 @@ class Alerts(unittest.TestCase):
             self.assertEqual([mail["Subject"].split(";")[0] for mail in to.mails[1:]], ["zkq: backup has recovered"])
             cluster.judge()
 
+    def test_alerts_of_a_stored_job_have_its_values(self):
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to)
+            team = Client(cluster, "team")
+            job = {"at": "never", "parameters": {"ORDER": {}}, "shell": "test -e " + team.path("fixed")}
+            team.write("jobs.yaml", json.dumps({"schedules": {"refund": job}}))
+            team.zkq("cron", "apply", "jobs.yaml")
+            team.zkq("cron", "set", "refund", *targets)
+            for count, outcome in enumerate(["failed", "has recovered"]):
+                team.zkq("cron", "run", "refund", "-eORDER=17")
+                cluster.wait(lambda: to.mails[count:] and to.posts[count:], 60, "both notifications")
+                for text in to.mails[count]["Subject"], to.posts[count]["text"]:
+                    self.assertIn("refund ORDER=17 " + outcome, text)
+                team.write("fixed", "")
+
     def wait_for_text(self, cluster, to, text):
         cluster.wait(lambda: any(text in mail.get_content() for mail in list(to.mails)), 120, "a mail with " + text)
         return next(mail.get_content() for mail in to.mails if text in mail.get_content())
