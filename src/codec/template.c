@@ -935,6 +935,12 @@ template_has_references(const struct task_spec *spec)
 	return false;
 }
 
+bool
+template_is_shell_code(struct arena *arena, const char *const *argv, size_t index)
+{
+	return classify_words(arena, argv, (int)count_strings(argv))[index] != SYNTAX_PLAIN;
+}
+
 /* ---- further arguments ---- */
 
 /* Returns whether a script mentions its arguments outside single quotes and comments. */

@@ -42,5 +42,10 @@ void template_predict_variables(struct arena *arena, struct task_spec *spec, con
  * New strings are in arena. Returns NULL, or why they would not reach the command as arguments.
  */
 const char *template_append_arguments(struct arena *arena, struct task_spec *spec, const char *const *arguments);
+/*
+ * Returns whether a shell is known to read the word argv[index] as code: the script after "sh -c", or any argument of
+ * ssh. argv is a list that ends with NULL. arena is used for temporary memory.
+ */
+bool template_is_shell_code(struct arena *arena, const char *const *argv, size_t index);
 /* Writes ZKQ_DATE and ZKQ_INSTANT to list, as far as the task has them, and returns their number. */
 size_t template_time_variables(struct arena *arena, const struct task_spec *spec, const char **list);

@@ -185,6 +185,8 @@ class Declarations(unittest.TestCase):
             for fields in (
                 {"command": ["flock", "--timeout", "5", "lock", "-c", 'echo "$T"']},
                 {"command": ["python3", "-c", 'print("${T}")']},
+                {"command": ["ssh", "host", "echo", "$T"]},
+                {"command": ["timeout", "5", "sh", "-c", "$T"]},
                 {"env": {"A": "$B", "B": 'echo "$T"'}, "command": ["sg", "root", "$A"]},
                 {"stages": {"a": {"shell": "true"}, "b": {"array": "1-2", "command": ["echo", "{}$T"]}}},
             ):
@@ -193,6 +195,8 @@ class Declarations(unittest.TestCase):
                 team.apply(job={"parameters": {"T": {"pattern": r"[\w ]+"}}, **fields})
             team.apply(job={"parameters": FREE_TEXT, "env": {"TT": "x"}, "command": ["echo", "$T", "=$TT", "$$T"]})
             self.assertEqual(team.output("job", T="$(id)"), "$(id) =x $T\n")
+            team.apply(job={"parameters": FREE_TEXT, "command": ["sh", "-c", 'echo "$$1"', "sh", "$T"]})
+            self.assertEqual(team.output("job", T="$(id)"), "$(id)\n")
 
     def test_apply_and_export(self):
         with start_team() as team:
