@@ -11,6 +11,7 @@
 
 #include "base/credential.h"
 #include "base/exit_codes.h"
+#include "base/key_files.h"
 #include "support.h"
 
 static char home[64], etc[80], user[80], why[1024], path[160];
@@ -155,6 +156,15 @@ START_TEST(directories_of_key_files)
 	snprintf(link, sizeof link, "%s", in(etc, "link"));
 	ck_assert(symlink(in(user, "mine"), link) == 0 && symlink("/nonexistent", in(etc, "dangling")) == 0);
 	expect(NULL, EXIT_OK, "digest:mine:b\ndigest:admin:b\ndigest:a:b");
+
+	/* The key files of every directory are kept out of the files that a client sends. */
+	struct key_files files = key_files_find(NULL, folders);
+	struct stat status;
+
+	ck_assert(stat(in(etc, "admin"), &status) == 0 && key_files_contain(&files, status.st_dev, status.st_ino));
+	ck_assert(stat(in(etc, "admin~"), &status) == 0 && !key_files_contain(&files, status.st_dev, status.st_ino));
+	key_files_free(&files);
+
 	put(in(etc, "b"), "digest:b:b", 0604);
 	expect(NULL, EXIT_CONFIG, "/etc/keys/b: key file is accessible to all users; run: chmod o= ");
 }

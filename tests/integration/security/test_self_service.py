@@ -215,6 +215,7 @@ class Service(SelfServiceCase):
         self.assertEqual([one.status for one in burst].count(201), 1)
         self.assertEqual({one.status for one in burst}, {201, 429})
         self.assertEqual(start("more").code, "TooManyWaiting")
+        self.finish_job("anna", "refund", **ORDER)  # the limit applies to each job
 
     def check_audit(self):
         """The file has the longest values in full, even if the client hangs up, and has no refused value."""
@@ -329,7 +330,11 @@ class Withdrawal(SelfServiceCase):
                 self.run_as("bob", *change, run)
             self.assertTrue(self.list_runs("anna", job)[run]["can_withdraw"])
             self.withdraw(job, run, 404, who="wide")
+            earlier_lines = len(self.audit())
             self.assertTrue(self.withdraw(job, run)["withdrawn"])
+            # An interrupted withdrawal must not leave the run with an earlier start time than the team has given it.
+            methods = {line["method"] for line in self.audit()[earlier_lines:]}
+            self.assertEqual("task.update" in methods, "update" not in change)
             shown = self.ask("anna", job_path(job, "runs", run))
             self.assertEqual((shown["state"], shown["withdrawn"]), ("cancelled", True))
             self.assertFalse([one for one in [shown.json, *shown.json.get("members", ())] if "started" in one])
