@@ -233,7 +233,7 @@ history_compare(struct zkq_call *call, const char *space, const char *backend_id
 {
 	struct comparison comparison = { .call = call, .queue = arena_copy(&call->arena, space, strcspn(space, ".")) };
 	const struct zk_reply *settings = call_get(call, node_of_queue(NODE_QUEUE, comparison.queue), REC_QUEUE);
-	struct handshake handshake;
+	struct handshake handshake = { 0 };
 	int error = call_await(call);
 
 	if (error != ZKQ_OK || !has_record(settings) || !queue_has_history(&settings->record.queue))
