@@ -119,7 +119,7 @@ class Features(unittest.TestCase):
             client = mixed.Client(cluster, "user", V1_0, by_url=False)
             task = client.submit("--wait", "--return=out", "touch", "out")
             client.build = mixed.build_of(NEW)
-            self.assertIn("zkq 1.1 or later", client.zkq("get", "--apply", task, code=1).stderr)
+            self.assertIn("zkq 1.0 leave none", client.zkq("get", "--apply", task, code=1).stderr)
             self.assertFalse(os.path.exists(client.path("out")))
 
     def test_cron_apply_refuses_before_its_first_change(self):
