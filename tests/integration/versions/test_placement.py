@@ -28,7 +28,7 @@ class Placement(unittest.TestCase):
             new.submit("--where=worker==large", "sleep", "1000")
             cluster.wait(cluster.claims, mixed.DEADLINE_S, "the long task is assigned")
             wide = new.submit("--cpus=2", "--mutex=db", "true")
-            candidate = "%s/candidates/%s" % (cluster.root, cluster.candidates()[0])
+            candidate = "%s/candidates/%s" % (cluster.root, min(cluster.candidates(), key=lambda name: name[-10:]))
             cluster.wait(
                 lambda: "keeping_places" in cluster.record(candidate),
                 RESERVE_AFTER_S + mixed.DEADLINE_S,
