@@ -211,8 +211,9 @@ class Units(unittest.TestCase):
             new = re.sub("[0-9]", "9", old)  # as long as the old one
             machine.run("rm /run/go")
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
+            # A symbol version of a library, such as ZLIB_1.2.0, can have the same number, and must stay.
             machine.run(
-                "cd /usr/local/sbin && sed 's/%s/%s/g' zkq-worker > new && chmod 755 new && mv new zkq-worker\n"
+                "cd /usr/local/sbin && sed 's/\\b%s/%s/g' zkq-worker > new && chmod 755 new && mv new zkq-worker\n"
                 "systemctl restart zkq-worker" % (re.escape(old), new)
             )
             self.assertEqual(machine.pid("zkq-runner"), runner)
