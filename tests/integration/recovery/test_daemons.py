@@ -518,9 +518,14 @@ class Recovery(unittest.TestCase):
             cluster.ready(1)
             ledger, one = self.beating(cluster)
             ids, times = [], []
-            for offset in ("+1h", "-1h", "+0"):
-                self.set_hosts(clock, offset + "\n")
-                pause(1.5)
+            cluster.client.create("/clock")
+
+            def read_offset_in_hours():
+                return round((cluster.client.set("/clock", b"").mtime / 1000 - time.time()) / HOUR_S)
+
+            for hours in (1, -1, 0):
+                self.set_hosts(clock, "%+dh\n" % hours)
+                cluster.wait(lambda: read_offset_in_hours() == hours, 30, "the server has read the new offset")
                 ids += self.works(cluster, 10)
                 times.append(cluster.client.exists(cluster.result_path(ids[-1])).ctime)
             self.assertGreater(times[0] - times[1], HOUR_S * 1000, "the clock did jump")
