@@ -582,12 +582,14 @@ class Comparison:
                 if accepted:
                     self.trial.note("retry by " + interface)
                     # The run of a schedule reads the files of an earlier retry again only if they are named.
+                    repeated = []
                     if self.way.is_schedule and interface == "zkq --reread":
-                        settings = [one for one in files.items() if one[0] not in dict(settings)] + settings
+                        repeated = [one for one in files.items() if one[0] not in dict(settings)]
                     if interface.startswith("zkq"):
                         files.update(one for one in settings if one[0] in ("env-file", "stdin"))
-                    self.add_correction(settings, interface)
-                    accepted = self.check(lambda: self.retry(interface, settings))
+                    # The first setting of a variable wins in a layer, and --env wins over the repeated file.
+                    self.add_correction(settings + repeated, interface)
+                    accepted = self.check(lambda: self.retry(interface, repeated + settings))
         finally:
             if self.id:
                 self.cancel()
@@ -679,6 +681,14 @@ class Definitions(unittest.TestCase):
                 "retries": [("http", [("retries", "0")]), ("zkq --reread", [("restart", "always")])],
             }
             Comparison(interfaces, randomized.Trial(cluster, 11), case).run()
+            # The second retry names the file of the first again, and overrides its variable.
+            case = {
+                "way": "CronSetFile",
+                "here": False,
+                "places": dict.fromkeys(WAYS["CronSetFile"].places, []),
+                "retries": [("zkq", [("env-file", "a.env")]), ("zkq --reread", [("env", "A=1")])],
+            }
+            Comparison(interfaces, randomized.Trial(cluster, 13), case).run()
 
     @staticmethod
     def create_dependencies(client):
