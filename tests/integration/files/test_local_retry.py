@@ -141,6 +141,7 @@ class Round:
         )
         self.late_edits = {}  # of files that a successful member has read or written: name, text
         self.has_cleaned = False  # the user has removed the outputs before a retry
+        self.stored_outputs = {}  # those of them that the job still sends, because it was not read again: name, text
         self.has_kept_results = False  # although a correction has changed their members
         self.has_outdated_result = False  # the user has chosen to go on with an old version of the input
 
@@ -251,9 +252,13 @@ class Round:
         rereads = failure["cause"] != "machine" or failure["rereads"]
         if failure["cleans"] and "convert" in self.edits and not self.late_edits:
             self.has_cleaned = True
+            for path in self.original.glob("out/*.txt"):
+                self.stored_outputs["out/" + path.name] = path.read_text()
             for top in self.local, self.original:
                 for path in top.glob("out/*.txt"):
                     path.unlink()
+        if rereads:
+            self.stored_outputs.clear()
         if failure["also_edits"]:
             name = {"input": "in/%d.csv", "output": "out/%d.csv.txt"}[failure["also_edits"]] % self.find_successful()[0]
             self.late_edits[name] = self.write_data(name)
@@ -361,6 +366,16 @@ class Round:
         is_passed = self.form != "pipeline" or name == "out/report" or matches(name, self.case["passed"])
         return matches(name, patterns) and is_passed and not matches(name, ["cache"])
 
+    def find_unwritten(self, name):
+        """Returns the contents that a file must have if no applied result writes it, or None if it must be absent.
+
+        See "When a removed file comes back" in zkq-files(7): the last stage returns the old outputs that it was sent.
+        """
+        is_sent = self.form == "pipeline" and self.case["report_send"] == "." and not matches(name, self.excluded)
+        if is_sent and name in self.stored_outputs and matches(name, set(self.patterns) - {".", "*"}):
+            return self.before.get(name, self.stored_outputs[name])
+        return self.before.get(name)
+
     def find_excuse(self):
         """Returns why the work need not end with status 0, or None."""
         if any(name in self.changed | self.written and self.is_requested(name) for name in self.late_edits):
@@ -463,7 +478,7 @@ class Round:
         if self.has_outdated_result:
             return
         for name in {*found, *self.before, *self.after}:
-            wanted = [(self.after if self.is_requested(name) else self.before).get(name)]
+            wanted = [self.after.get(name) if self.is_requested(name) else self.find_unwritten(name)]
             if done.returncode != 0:
                 wanted.append(self.before.get(name))
             if found.get(name) not in wanted:
@@ -510,13 +525,17 @@ def run_case(trial, case):
 
 @randomized.needs_hypothesis
 class LocalRetry(unittest.TestCase):
+    @staticmethod
+    def start(cluster):
+        cluster.log_level = "warning"
+        cluster.environment["LC_ALL"] = "C"
+        cluster.dispatcher("d1")
+        cluster.worker("w1", ITEMS)
+        cluster.ready(1)
+
     def check(self, has_store):
         with Cluster() as cluster:
-            cluster.log_level = "warning"
-            cluster.environment["LC_ALL"] = "C"
-            cluster.dispatcher("d1")
-            cluster.worker("w1", ITEMS)
-            cluster.ready(1)
+            self.start(cluster)
             if has_store:
                 cluster.store(extra=["--log-level=info"])
             randomized.check(cluster, cases(), run_case, cases=10, all_cases=500, refused_max=REFUSED_MAX)
@@ -526,3 +545,26 @@ class LocalRetry(unittest.TestCase):
 
     def test_without_store(self):
         self.check(False)
+
+    def test_last_stage_returns_removed_outputs(self):
+        """Few random cases remove an output that only the last stage has, as a sent file."""
+        failure = {"cause": "machine", "item": 0, "follows": True, "cleans": True, "keeps": False, "also_edits": None}
+        case = {
+            "form": "pipeline",
+            "send": "{}",
+            "report_send": ".",
+            "has_old_output": True,
+            "edits": ["append"],
+            "removal": None,
+            "passed": ["in"],
+            "first_failure": None,
+            "repeats_by_retry": False,
+            "gives_up": None,
+        }
+        variants = itertools.product([False, True], [False, True], [["out"], ["."]])
+        with Cluster() as cluster:
+            self.start(cluster)
+            for number, (rereads, excludes_out, patterns) in enumerate(variants):
+                rounds = [[{**failure, "rereads": rereads}]]
+                trial = randomized.Trial(cluster, number)
+                run_case(trial, {**case, "rounds": rounds, "excludes_out": excludes_out, "return": patterns})
