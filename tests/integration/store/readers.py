@@ -30,16 +30,18 @@ COMMAND_LINES = """status; status --all; status --all --members; status --all --
     cron show load; cron show sales --json; cron export; cron run --dry-run --date={failed_day}..{day} load;
     queue list; queue show gpu; worker list; worker show w1; limit list; doctor; ping; prune --dry-run {task};
     retry --dry-run {failure}; retry --dry-run broken; retry --dry-run backup; retry --dry-run load@{failed_day};
-    retry --dry-run --failed --since={since}; cancel --dry-run --name=report; usage --csv --since={since} --by=name"""
+    retry --dry-run --failed --since={since}; cancel --dry-run --name=report; usage --csv --since={since} --by=name;
+    cron show refund; status --all --schedule=refund"""
 OPERANDS = """{task} {failure} {retried} {array} {array}[3] {pipeline} {pipeline}/sum {prefix} report backup etl/sum
-    load load@{day} load@{failed_day} sales@{day}/sum"""
+    load load@{day} load@{failed_day} sales@{day}/sum refund"""
 EXPRESSIONS = """task('{task}').output(); task('{task}').files(); task('{task}').result_data; task('{task}').wait();
     task('{failure}').explain(); task('{array}').members('failed'); task('{pipeline}').member('sum');
     tasks(scope='all', since='{since}'); tasks(scope='failed'); tasks(scope='all', schedule='load');
     tasks(name='report', history=True); schedule('load').info; schedules()"""
 FIRST_PAGES = """/ /jobs /schedules /workers /failures /failures?since=all /usage /queue/gpu /?q=report /?q={task}
     /schedules?name=load&queue=default /schedules?name=sales&queue=default /jobs?name=report /jobs?state=failed
-    /jobs?since={since}&until={until} /task/{task} /task/{failure} /task/{retried} /job/{array} /job/{pipeline}"""
+    /jobs?since={since}&until={until} /task/{task} /task/{failure} /task/{retried} /job/{array} /job/{pipeline}
+    /schedules?name=refund&queue=default"""
 # Any other parameter of the API needs a sample value, unless it is a boolean or an enumeration.
 EXEMPT_PARAMETERS = {
     "have their own questions": "history id ids scope",
@@ -52,6 +54,8 @@ EXEMPT_PARAMETERS = {
 }
 # These are asked only once, because none of their parameters concerns ended tasks.
 EXEMPT_METHODS = "/schedule.check", "/worker.list"
+# The self-service routes need a users file, so test_retries_and_history in security/test_self_service.py compares them.
+EXEMPT_ROUTES = re.compile(r"/events|/openapi\.json|/start(/.*)?")
 
 READ_PAGE = """return [
     ['main', 'dialog'].map(name => document.querySelector(name)?.innerText ?? '').join(''),
@@ -185,7 +189,7 @@ class Readers:
 
     def add_routes(self):
         for template, operations in schema.SPEC["paths"].items():
-            if "get" not in operations or template in ("/events", "/openapi.json"):
+            if "get" not in operations or EXEMPT_ROUTES.fullmatch(template):
                 continue
             path = template.format(id=self.samples["task"], queue="default", name="load", worker="w1")
             parameters = describe_parameters(operations["get"])

@@ -25,6 +25,7 @@ PIPELINE = {
         "sum": {"receive": "extract", "shell": "echo OUT-sum | tee out", "return": "out"},
     },
 }
+STORED_JOB = {"at": "never", "parameters": {"ORDER": {"pattern": "[0-9]+"}}, "shell": "echo OUT-refund$ORDER"}
 # Ids, the output of the tasks, and the words of --outcome.
 FACT = re.compile(r"(?m)(?:default|gpu)\.\d+\.[a-z0-9]{12}(?:_\d+)?|OUT-[a-z]+[-\d]*(?![a-z{$])|^(?:success|failed)$")
 TOTAL = re.compile(r'(?m)^.*?,\d+,\d+(?=,)|"(?:tasks|failures)": ?\d+')
@@ -83,6 +84,12 @@ class BeforeAndAfter(unittest.TestCase):
             self.zkq("cron", "set", name, "--at=02:30", "--tz=UTC", *definition)
             self.zkq("cron", "pause", name)
             self.zkq("cron", "run", "--wait", "--date=%s..%s" % (day(5), day(2)), name, code=None)
+        self.client.write("jobs.yaml", json.dumps({"schedules": {"refund": STORED_JOB}}))
+        self.zkq("cron", "apply", "jobs.yaml")
+        for order in "1", "2":
+            self.ids["order" + order] = self.zkq("cron", "run", "--wait", "-eORDER=" + order, "refund").stdout.split()[
+                0
+            ]
         # Open failures would stay in ZooKeeper for 30 days. The next one does, and hides the later success.
         self.zkq("dismiss", self.ids["failure"], self.ids["array"], "load@" + day(4))
         self.zkq("submit", "--wait", "--name=backup", "--shell", "echo OUT-stale; exit 1", code=1)
