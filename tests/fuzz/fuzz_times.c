@@ -46,10 +46,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const bool right = cron_expr_parse(text, "name", &times, why);
 	MUST(right == !*why && fuzz_harmless(why, strlen(why), ""));
 	if (right) {
-		MUST(times.every_s > 0 ||
+		MUST(times.never || times.every_s > 0 ||
 		    (times.minutes && times.hours && times.days && times.months && times.weekdays));
 		if (zone_parse(rule, &zone))
 			zone_parse("CET-1CEST,M3.5.0,M10.5.0/3", &zone);
+		MUST(!times.never || calendar_next(&times, &zone, 0) == CALENDAR_NEVER);
 		follow(&times, &zone, (int64_t)(strtoul(number, NULL, 10) % 100000000) * 60);
 	}
 	free(text);
