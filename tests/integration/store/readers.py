@@ -54,8 +54,17 @@ EXEMPT_PARAMETERS = {
 }
 # These are asked only once, because none of their parameters concerns ended tasks.
 EXEMPT_METHODS = "/schedule.check", "/worker.list"
-# The self-service routes need a users file, so test_retries_and_history in security/test_self_service.py compares them.
-EXEMPT_ROUTES = re.compile(r"/events|/openapi\.json|/start(/.*)?")
+EXEMPT_ROUTES = {
+    "/events",
+    "/openapi.json",
+    # These describe stored jobs, and none of their runs.
+    "/start",
+    "/start/{queue}/{name}",
+    # These need a users file, so test_retries_and_history in security/test_self_service.py compares them.
+    "/start/{queue}/{name}/runs",
+    "/start/{queue}/{name}/runs/{run}",
+    "/start/{queue}/{name}/runs/{run}/output",
+}
 
 READ_PAGE = """return [
     ['main', 'dialog'].map(name => document.querySelector(name)?.innerText ?? '').join(''),
@@ -189,7 +198,7 @@ class Readers:
 
     def add_routes(self):
         for template, operations in schema.SPEC["paths"].items():
-            if "get" not in operations or EXEMPT_ROUTES.fullmatch(template):
+            if "get" not in operations or template in EXEMPT_ROUTES:
                 continue
             path = template.format(id=self.samples["task"], queue="default", name="load", worker="w1")
             parameters = describe_parameters(operations["get"])

@@ -87,9 +87,8 @@ class BeforeAndAfter(unittest.TestCase):
         self.client.write("jobs.yaml", json.dumps({"schedules": {"refund": STORED_JOB}}))
         self.zkq("cron", "apply", "jobs.yaml")
         for order in "1", "2":
-            self.ids["order" + order] = self.zkq("cron", "run", "--wait", "-eORDER=" + order, "refund").stdout.split()[
-                0
-            ]
+            started = self.zkq("cron", "run", "--wait", "-eORDER=" + order, "refund")
+            self.ids["order" + order] = started.stdout.split()[0]
         # Open failures would stay in ZooKeeper for 30 days. The next one does, and hides the later success.
         self.zkq("dismiss", self.ids["failure"], self.ids["array"], "load@" + day(4))
         self.zkq("submit", "--wait", "--name=backup", "--shell", "echo OUT-stale; exit 1", code=1)
