@@ -573,6 +573,12 @@ class Comparison:
                 layer._replace(settings=list(map(withdraw, layer.settings))) for layer in self.corrections
             ]
         self.corrections.append(Layer(settings, is_correction=True))
+        if rereads:
+            self.corrections = taskfields.drop_replaced_retries(self.corrections)
+        # Only a retry that reads the files again changes the options with which they are read.
+        if rereads and has_origin:
+            options, _ = taskfields.drop_replaced_retries([Layer(self.way.at["options"]), Layer(settings)])
+            self.way.at = {**self.way.at, "options": options.settings}
 
     def run(self):
         self.trial.note(self.case["way"])
@@ -689,6 +695,19 @@ class Definitions(unittest.TestCase):
                 "retries": [("zkq", [("env-file", "a.env")]), ("zkq --reread", [("env", "A=1")])],
             }
             Comparison(interfaces, randomized.Trial(cluster, 13), case).run()
+            # --retries=0 drops the script's delay, which can apply again after that option has been replaced.
+            script, none, one = [("retry-delay", "1m"), ("retries", "3")], [("retries", "0")], [("retries", "1")]
+            histories = [
+                (none, [("zkq --reread", one), ("zkq --reread", [])]),
+                (none, [("zkq", one), ("zkq --reread", [])]),
+                ([], [("zkq", none), ("zkq --reread", one)]),
+                ([], [("zkq --reread", none), ("zkq --reread", one)]),
+            ]
+            ways = ["Options", "YamlTask", "CronSetFile"]
+            for number, (way, (options, retries)) in enumerate(itertools.product(ways, histories), 200):
+                places = {**dict.fromkeys(WAYS[way].places, []), "options": options, "script": script}
+                case = {"way": way, "here": False, "places": places, "retries": retries}
+                Comparison(interfaces, randomized.Trial(cluster, number), case).run()
 
     @staticmethod
     def create_dependencies(client):
