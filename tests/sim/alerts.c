@@ -295,7 +295,19 @@ check_repetition(struct check *check, const struct failure *failure, const char 
 	report->earliest_cause_ms = failure->time_ms;
 }
 
-/* Returns whether the transaction creates a notification or a digest for the target that names the task. */
+/* Returns whether one of the events, which are JSON Lines, names the task for another reason than being overdue. */
+static bool
+names_failure(struct check *check, const char *events, const char *token)
+{
+	char *rest = arena_printf(&check->arena, "%s", events);
+
+	for (const char *line = strsep(&rest, "\n"); line; line = strsep(&rest, "\n"))
+		if (strstr(line, token) && !strstr(line, "\"code\":\"ScheduleOverdue\""))
+			return true;
+	return false;
+}
+
+/* Returns whether the transaction creates a notification or a digest for the target with the task's failure. */
 static bool
 creates_message(struct check *check, const char *target, const char *token)
 {
@@ -308,7 +320,8 @@ creates_message(struct check *check, const char *target, const char *token)
 		const struct record record = decode(check, blob, is_task ? REC_TASK : REC_HOOK);
 		const struct rec_hook *message = is_task ? record.task.notification : &record.hook;
 
-		if (message && message->target_count && strcmp(message->targets[0], target) == 0)
+		if (message && message->target_count && strcmp(message->targets[0], target) == 0 &&
+		    names_failure(check, message->events, token))
 			return true;
 	}
 	return false;
