@@ -369,7 +369,7 @@ static const uint64_t *
 read_numbers(struct reader *reader, const char *key, size_t most, const char *phrase, int *count)
 {
 	json_t *array = read_field(reader, key);
-	uint64_t *numbers = arena_alloc(reader->arena, (most + 1) * sizeof *numbers);
+	uint64_t *numbers = arena_alloc(reader->arena, (json_array_size(array) + 1) * sizeof *numbers);
 
 	if (array && (!json_is_array(array) || json_array_size(array) > most))
 		reader_fail(reader, key, phrase);
