@@ -10,6 +10,7 @@ import itertools
 import json
 import unittest
 import urllib.parse
+from unittest import mock
 
 from definitions import taskfields
 from definitions.taskfields import (
@@ -459,6 +460,7 @@ class Comparison:
         self.interfaces, self.client, self.trial, self.case = interfaces, interfaces.client, trial, case
         self.way = WAYS[case["way"]](trial, interfaces, case)
         self.corrections, self.previews, self.not_compared, self.id = [], {}, set(), None
+        self.has_origin = self.way.has_options and not self.way.is_schedule
 
     def preview(self, settings, here):
         """Returns the task that these options describe, or None if they are refused."""
@@ -557,16 +559,15 @@ class Comparison:
         def withdraw(old):
             return (old[0], None) if any(taskfields.contradict(new, old) for new in settings) else old
 
-        has_origin = self.way.has_options and not self.way.is_schedule
         rereads = interface == "zkq --reread"
         if not interface.startswith("zkq"):
             settings = taskfields.inline_env_file(settings)
-        elif has_origin and dict(settings).keys() & {"env-file", "stdin"}:
+        elif self.has_origin and dict(settings).keys() & {"env-file", "stdin"}:
             rereads = True
         if "env-file" in dict(settings):
-            earlier = [Layer(self.way.at["options"] if has_origin else []), *self.corrections]
+            earlier = [Layer(self.way.at["options"] if self.has_origin else []), *self.corrections]
             options, *self.corrections = taskfields.drop_env_file(earlier)
-            if has_origin:
+            if self.has_origin:
                 self.way.at = {**self.way.at, "options": options.settings}
         if rereads:
             self.corrections = [
@@ -576,9 +577,19 @@ class Comparison:
         if rereads:
             self.corrections = taskfields.drop_replaced_retries(self.corrections)
         # Only a retry that reads the files again changes the options with which they are read.
-        if rereads and has_origin:
+        if rereads and self.has_origin:
             options, _ = taskfields.drop_replaced_retries([Layer(self.way.at["options"]), Layer(settings)])
             self.way.at = {**self.way.at, "options": options.settings}
+
+    def loses_variable(self, interface, settings, old_file):
+        """Whether a retry meets "A second file of variables can remove a variable" in zkq-known-problems(7).
+
+        Call it after add_correction(). old_file is the last --env-file of the earlier retries, or None."""
+        if self.has_origin or interface != "zkq" or not old_file or "env-file" not in dict(settings):
+            return False
+        given = as_json([one for one in settings if one[0] in ("env", "env-file") and one[1]])
+        withdrawn = as_json([("env-file", old_file)])["env"].keys() - given["env"].keys()
+        return any(withdrawn & reference.get("env", {}).keys() for reference in self.references() if reference)
 
     def run(self):
         self.trial.note(self.case["way"])
@@ -591,10 +602,13 @@ class Comparison:
                     repeated = []
                     if self.way.is_schedule and interface == "zkq --reread":
                         repeated = [one for one in files.items() if one[0] not in dict(settings)]
-                    if interface.startswith("zkq"):
-                        files.update(one for one in settings if one[0] in ("env-file", "stdin"))
                     # The first setting of a variable wins in a layer, and --env wins over the repeated file.
                     self.add_correction(settings + repeated, interface)
+                    if self.loses_variable(interface, settings, files.get("env-file")):
+                        self.trial.note("a known problem; this retry is left out")
+                        return
+                    if interface.startswith("zkq"):
+                        files.update(one for one in settings if one[0] in ("env-file", "stdin"))
                     accepted = self.check(lambda: self.retry(interface, repeated + settings))
         finally:
             if self.id:
@@ -708,6 +722,25 @@ class Definitions(unittest.TestCase):
                 places = {**dict.fromkeys(WAYS[way].places, []), "options": options, "script": script}
                 case = {"way": way, "here": False, "places": places, "retries": retries}
                 Comparison(interfaces, randomized.Trial(cluster, number), case).run()
+
+    def test_second_file_of_variables(self):
+        """The known problem that the random cases leave out, and its workarounds. Remove loses_variable() with it."""
+        with Cluster() as cluster, contextlib.closing(
+            taskfields.start_cluster(cluster, with_worker=False)
+        ) as interfaces:
+            first, second = ("zkq", [("env-file", "c.env")]), [("env-file", "a.env")]
+
+            def compare(number, *retries):
+                places = {**dict.fromkeys(WAYS["CronSet"].places, []), "options": [("env", "C=file")]}
+                case = {"way": "CronSet", "here": False, "places": places, "retries": [first, *retries]}
+                Comparison(interfaces, randomized.Trial(cluster, number), case).run()
+
+            with mock.patch.object(Comparison, "loses_variable", return_value=False):
+                with self.assertRaisesRegex(Wrong, "env differs"):
+                    compare(0, ("zkq", second))
+                compare(1, ("zkq", [("env", "C=file"), *second]))
+                compare(2, ("zkq --reread", second))
+            compare(3, ("zkq", second))
 
     @staticmethod
     def create_dependencies(client):
