@@ -287,8 +287,6 @@ class Step:
         # zkq follows a link that the command line names.
         if self.send == "d" and getattr(self.before.get("d"), "type", "link") == "link":
             self.send = None
-        if getattr(self.before.get("out"), "type", None) == "link":
-            self.patterns = (".",)
         self.items = [name for name, entry in sorted(self.before.items()) if entry.type == "file" and "/" not in name]
         del self.items[len(self.commands) :]
         if self.form == "task" or self.form == "each" and not self.items:
@@ -299,6 +297,14 @@ class Step:
             ]
         if self.how == "get" or self.how == "retry" and self.form in ("array", "each"):
             self.edits = ""
+        self.edited = self.before
+        if self.edits:
+            copy = self.copy(lambda name: True)
+            self.shell(self.edits, copy)
+            self.edited = read_tree(copy)
+        # The write-back likewise follows a link that a pattern names, even if the user creates it during the run.
+        if any(getattr(tree.get("out"), "type", None) == "link" for tree in (self.before, self.edited)):
+            self.patterns = (".",)
         for index, command in enumerate(self.commands):
             is_returned = self.form != "pipeline" or index == len(self.commands) - 1
             self.commands[index] = "%s; %s%s; " % (LISTING, command, RETURNS[self.patterns] if is_returned else ":")
@@ -319,11 +325,6 @@ class Step:
                     if ctime != ctimes.get(name) and self.is_requested(name)
                 }
             )
-        self.edited = self.before
-        if self.edits:
-            copy = self.copy(lambda name: True)
-            self.shell(self.edits, copy)
-            self.edited = read_tree(copy)
 
     # ---- zkq ----
 
