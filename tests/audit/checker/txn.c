@@ -27,7 +27,8 @@ enum {
 	TYPE_ERROR = -1,
 };
 
-#define DIGEST_SIZE 12 /* int version and long digest, appended to every successful transaction */
+#define DIGEST_SIZE 12                       /* int version and long digest, appended to every successful transaction */
+#define WALL_MAX_MS INT64_C(253402300799999) /* the end of the year 9999; the checks add and subtract times */
 #define CONTAINER_OWNER INT64_MIN
 #define TTL_OWNER ((int64_t)0xff00000000000000ULL) /* the low bytes hold the time to live */
 
@@ -260,6 +261,8 @@ txn_decode(void *body, size_t len, struct txn *txn, const char **why)
 	}
 	if (!jute.why && txn->zxid <= 0)
 		txn_fail(&jute, "invalid zxid");
+	if (!jute.why && (txn->wall_ms < 0 || txn->wall_ms > WALL_MAX_MS))
+		txn_fail(&jute, "invalid time");
 	if (!jute.why && txn->kind != TXN_REFUSED && jute.end - jute.at >= DIGEST_SIZE) {
 		jute.at = jute.end - DIGEST_SIZE;
 		take_int(&jute);
