@@ -231,6 +231,7 @@ cluster_back_up(struct cluster *cluster)
 	invariant_free(cluster->backup.invariant);
 	cluster->backup.ensemble = ensemble_copy(cluster->ensemble);
 	cluster->backup.invariant = invariant_copy(cluster->invariant);
+	cluster->backup.zxid = ensemble_zxid(cluster->ensemble);
 }
 
 void

@@ -311,6 +311,27 @@ await_record(void *context, void *object, uint64_t until_us)
 	agenda_at(&cluster->agenda, now_us(chaos) + RECORD_POLL_US, await_record, chaos, NULL, until_us);
 }
 
+/*
+ * Returns whether a restore would lose submissions that the leader has not witnessed yet by setting its candidate
+ * (PROTOCOL.md, "Restores"). The guarantees exclude this case, because the leader may not notice such a restore.
+ */
+static bool
+loses_recent_submissions(const struct cluster *cluster, const struct actor *leader)
+{
+	const struct znode *candidates = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/candidates");
+	struct invariant_counts copied;
+	struct invariant_counts now;
+
+	for (const struct znode *candidate = candidates->children; candidate; candidate = candidate->next)
+		if (candidate->stat.owner == client_session(actor_client(leader)) &&
+		    candidate->stat.mzxid > cluster->backup.zxid)
+			return false;
+
+	invariant_counts(cluster->backup.invariant, &copied);
+	invariant_counts(cluster->invariant, &now);
+	return now.accepted > copied.accepted;
+}
+
 static void
 restore_due(void *context, void *object, uint64_t arg)
 {
@@ -331,7 +352,7 @@ restore_due(void *context, void *object, uint64_t arg)
 		if (possible && is_daemon(actor) && actor != leader && !client_knows_all(actor_client(actor)))
 			chaos->absent |= UINT64_C(1) << i;
 	}
-	if (!possible) {
+	if (!possible || loses_recent_submissions(cluster, leader)) {
 		if (!cluster->healed)
 			agenda_at(&cluster->agenda, now_us(chaos) + SECOND_US / 3, restore_due, chaos, NULL, arg);
 		return;
