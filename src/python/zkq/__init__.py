@@ -31,7 +31,7 @@ from ._future import Future
 from ._schedule import Schedule
 from ._task import Job, Task
 
-__version__ = "1.2.0"
+__version__ = "2.0.0"
 
 __all__ = [
     "Client",
