@@ -18,6 +18,18 @@
 #define LL_FOREACH_SAFE(head, item, next) DL_FOREACH (head, item)
 #define TAILQ_FOREACH(item, head, link) DL_FOREACH (head, item)
 
+/* A failed assertion of libcheck ends the test. */
+#define START_TEST(name) static void name(int _i)
+#define END_TEST
+#define ck_abort_msg(...) abort()
+#define ck_assert(condition) \
+	do { \
+		if (!(condition)) \
+			abort(); \
+	} while (0)
+#define ck_assert_msg(condition, ...) ck_assert(condition)
+#define ck_assert_ptr_nonnull(pointer) ck_assert(pointer)
+
 /* Cppcheck's preprocessor cannot expand the table of task fields, which contains only data. */
 #include "codec/task_fields.h"
 #undef TASK_FIELDS

@@ -2,7 +2,7 @@
 # Instrumented objects call their runtime library, which the checks would report.
 if !SANITIZERS
 if !COVERAGE
-TESTS += %D%/guides %D%/manual %D%/run %D%/selftest %D%/version
+TESTS += %D%/guides %D%/manual %D%/new-files-selftest %D%/run %D%/selftest %D%/version
 endif
 endif
 
@@ -24,6 +24,7 @@ EXTRA_DIST += \
 	%D%/core.allowed \
 	%D%/cppcheck.h \
 	%D%/cppcheck.supp \
+	%D%/eslint.json \
 	%D%/exports \
 	%D%/findings \
 	%D%/format \
@@ -34,6 +35,9 @@ EXTRA_DIST += \
 	%D%/library \
 	%D%/links \
 	%D%/manual \
+	%D%/new-files \
+	%D%/new-files-selftest \
+	%D%/old-files.txt \
 	%D%/options \
 	%D%/purity \
 	%D%/python \
