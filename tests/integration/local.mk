@@ -57,7 +57,7 @@ EXTRA_DIST += \
 	%D%/dispatch/test_resources.py \
 	%D%/dispatch/test_scaling.py \
 	%D%/dispatch/test_sharing.py \
-	%D%/faults/RESULTS.md \
+	%D%/faults/README \
 	%D%/faults/__init__.py \
 	%D%/faults/arena.py \
 	%D%/faults/historycheck.py \

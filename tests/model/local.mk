@@ -33,4 +33,4 @@ MODEL_CHECKER = \
 	%D%/tree.c %D%/tree.h \
 	%D%/workers.c
 %C%_protocol_LDADD =
-EXTRA_DIST += %D%/RESULTS.md %D%/exhaust
+EXTRA_DIST += %D%/README.md %D%/exhaust

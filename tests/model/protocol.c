@@ -2,7 +2,7 @@
 /*
  * An explicit-state model of the protocol in PROTOCOL.md, which visits every state of a small cluster. The model
  * shares no code with the core; it restates briefly what each process may do. The script "exhaust" runs it, and
- * RESULTS.md records the results. Any change to the protocol must be made here too, using the manual's terms for each
+ * README.md describes the method. Any change to the protocol must be made here too, using the manual's terms for each
  * rule.
  *
  *   tree.c         ZooKeeper as one totally ordered tree; a transaction is one step of the model

@@ -123,5 +123,5 @@ endif
 %C%_test_stories_LDFLAGS = -Wl,--wrap=_tcase_add_test
 
 TESTS += %D%/calendar %D%/inject-failures %D%/replay-seeds %D%/resume-campaign
-EXTRA_DIST += %D%/README.md %D%/RESULTS.md %D%/calendar %D%/explore %D%/inject-failures %D%/replay-seeds %D%/seeds \
+EXTRA_DIST += %D%/README.md %D%/calendar %D%/explore %D%/inject-failures %D%/replay-seeds %D%/seeds \
 	%D%/resume-campaign

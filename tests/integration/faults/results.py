@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Generates RESULTS.md from the outcomes of fault runs.
+"""Prints a summary of fault runs, from the file that "run --resume" has written; see README.
 
-    results.py OUTCOMES "2 cores, otherwise idle" > RESULTS.md
+    results.py OUTCOMES
 """
 import collections
 import json
@@ -14,15 +14,6 @@ if __name__ == "__main__":
     sys.path[0] = os.path.dirname(sys.path[0])  # the imports below start at tests/integration
 
 from faults.kinds import KINDS
-
-HEAD = """# Fault runs on real servers
-
-`tests/integration/faults/results.py` generated this file from the outcomes (one JSON line per run) of
-
-%s
-
-A seed produces the same faults only with the kinds.py of the same commit. `../README` describes the phases of a run and each fault. Machine: %s.
-"""
 
 
 def read(path):
@@ -188,27 +179,12 @@ def show_bad(outcomes):
             )
         )
     print("none\n" if not bad else "")
-    again = [outcome for outcome in outcomes if outcome.get("judged_before")]
-    if again:
-        print(
-            "These runs were found valid when their logs were checked again after a fix to the checker: %s. Their earlier"
-            " results:\n" % ranges(outcome["seed"] for outcome in again)
-        )
-        for outcome in again:
-            print("* seed %d: %s" % (outcome["seed"], outcome["judged_before"][0][:200]))
 
 
 def main():
-    if len(sys.argv) != 3:
-        sys.exit("usage: results.py OUTCOMES MACHINE")
+    if len(sys.argv) != 2:
+        sys.exit("usage: results.py OUTCOMES")
     outcomes = read(sys.argv[1])
-    print(
-        HEAD
-        % (
-            "\ttests/integration/faults/run --build=BUILD --runs=N --seed=S --jobs=2 " "--resume=OUTCOMES --keep=DIR",
-            sys.argv[2],
-        )
-    )
     show_runs(outcomes)
     show_kinds(outcomes)
     show_pairs(outcomes)

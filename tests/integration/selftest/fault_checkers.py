@@ -357,7 +357,7 @@ class PlanTest(unittest.TestCase):
         self.assertEqual(kinds, set(self.faults.KINDS))
 
     def test_readme_lists_every_fault(self):
-        with open(SOURCE + "/tests/integration/README", encoding="utf-8") as file:
+        with open(SOURCE + "/tests/integration/faults/README", encoding="utf-8") as file:
             text = file.read()
         rows = {row.split("\t")[0]: row for row in text.split("\n") if row.startswith("F") and "\t" in row}
         self.assertEqual(len(rows), 33)
