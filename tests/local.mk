@@ -21,15 +21,8 @@ test-programs: all-am $(check_LIBRARIES) $(check_PROGRAMS)
 SHORT_EXECUTABLES = $(UNIT_TESTS) $(LIBRARY_TESTS) %D%/cli/zkq_inject
 SHORT_TESTS = %D%/cli/commands $(UNIT_TESTS) $(LIBRARY_TESTS)
 
-# Processes that call _exit() must write their counters too.
-if COVERAGE
-libbase_a_SOURCES += %D%/coverage_exit.c
-libcore_a_SOURCES += %D%/coverage_exit.c
-endif
-
 EXTRA_DIST += \
 	%D%/README \
-	%D%/coverage \
 	%D%/lsan.supp \
 	%D%/run \
 	%D%/tsan.supp \
@@ -40,6 +33,7 @@ include %D%/bad/local.mk
 include %D%/bench/local.mk
 include %D%/cli/local.mk
 include %D%/client/local.mk
+include %D%/conditions/local.mk
 include %D%/examples/local.mk
 include %D%/fuzz/local.mk
 include %D%/integration/local.mk

@@ -7,13 +7,13 @@
 
 #include <stdbool.h>
 
-/* Sanitizers and gcov need files, threads and ptrace when the process exits, so their builds have no sandbox. */
+/* Sanitizers need files, threads and ptrace when the process exits, so their builds have no sandbox. */
 #if defined(__has_feature)
 #if __has_feature(address_sanitizer)
 #define SANDBOX_DISABLED
 #endif
 #endif
-#if defined(__SANITIZE_ADDRESS__) || defined(COVERAGE_BUILD)
+#ifdef __SANITIZE_ADDRESS__
 #define SANDBOX_DISABLED
 #endif
 

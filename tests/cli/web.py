@@ -510,9 +510,9 @@ def no_busy_loop(server):
 
 
 def is_instrumented(server):
-    """Whether the program was built with sanitizers or for coverage."""
+    """Whether the program was built with sanitizers."""
     with open(server.program, "rb") as file:
-        return re.search(b"__asan_init|coverage_exit", file.read()) is not None
+        return b"__asan_init" in file.read()
 
 
 def confined(server):

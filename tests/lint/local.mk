@@ -1,9 +1,7 @@
 # Checks of the source tree and the build products. "selftest" shows that each check can fail.
 # Instrumented objects call their runtime library, which the checks would report.
 if !SANITIZERS
-if !COVERAGE
 TESTS += %D%/guides %D%/manual %D%/new-files-selftest %D%/run %D%/selftest %D%/version
-endif
 endif
 
 # The checks alone, without building the test programs.
