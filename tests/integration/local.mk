@@ -235,18 +235,7 @@ EXTRA_DIST += \
 	%D%/tasks/test_usage.py \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
-	%D%/versions/test_features.py \
-	%D%/versions/test_give_up.py \
-	%D%/versions/test_history_read.py \
-	%D%/versions/test_history_write.py \
 	%D%/versions/test_options.py \
-	%D%/versions/test_placement.py \
-	%D%/versions/test_receive_optional.py \
-	%D%/versions/test_self_service.py \
-	%D%/versions/test_skip_on.py \
-	%D%/versions/test_stored_jobs.py \
-	%D%/versions/test_tokens.py \
-	%D%/versions/test_trends.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \

@@ -412,10 +412,10 @@ class Packages(unittest.TestCase):
                 )
             )
 
-    def test_upgrade_and_downgrade_under_load(self):
-        """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one
-        worker and one client keep the old version. Each task runs once, a long task continues, and the transaction log
-        is valid. tests/run builds these packages from the previous release."""
+    def test_upgrade_under_load(self):
+        """The packages in the subdirectory "older" are upgraded under load, while one dispatcher, one worker and
+        one client keep the old version. Each task runs once, a long task continues, and the transaction log is valid.
+        tests/run builds these packages from the preceding release."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
             self.skipTest("there are no packages of the previous release")
         with nspawn.Machine() as machine:
@@ -427,7 +427,7 @@ class Packages(unittest.TestCase):
                 lambda: machine.run("zkq worker list --no-header").count("\n") == 2, 20, "both workers are there"
             )
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
-            # 127: while a downgrade unpacks, the command may have a library that is too old for it.
+            # 127: while the packages unpack, the command may have a library that is too old for it.
             machine.run(
                 "systemd-run -q --unit=load sh -c 'until [ -e /run/over ]; do "
                 "zkq submit -w -- sleep 0.1 >> /run/ids || [ $? = 127 ] || echo refused >> /run/ids; done'"
@@ -437,14 +437,12 @@ class Packages(unittest.TestCase):
                 "zkq ping --wait && zkq submit --all-workers --wait true && LD_LIBRARY_PATH=$(dirname "
                 "$(find /opt/older -name libzkq.so.0)) /opt/older/usr/bin/zkq submit --all-workers --wait true"
             )
-            versions = set()
-            for packages in "/opt/build", "/opt/build/older", "/opt/build":
-                machine.run("dpkg -i %s/*.deb" % packages)
-                versions.add(machine.run("dpkg-query -W zkq"))
-                machine.run(everywhere + " && zkq run -- true")
-                # The other dispatcher leads now.
-                machine.run("systemctl restart zkq-dispatcher && %s && zkq run -- true" % everywhere)
-            self.assertEqual(len(versions), 2)
+            old_version = machine.run("dpkg-query -W zkq")
+            machine.run("dpkg -i /opt/build/*.deb")
+            self.assertNotEqual(machine.run("dpkg-query -W zkq"), old_version)
+            machine.run(everywhere + " && zkq run -- true")
+            # The other dispatcher leads now.
+            machine.run("systemctl restart zkq-dispatcher && %s && zkq run -- true" % everywhere)
             machine.run(
                 "touch /run/over /run/go; while systemctl -q is-active load; do sleep 0.1; done; xargs zkq wait < /run/ids"
             )

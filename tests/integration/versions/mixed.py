@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster in which each program can be of an earlier release or of the version under test.
+"""A cluster in which each program can be of the preceding release or of the version under test.
 
-ZKQ_TEST_RELEASES names a directory that has the source of each release in VERSION, and its build in VERSION/build.
+ZKQ_TEST_RELEASES names a directory that has the source of that release in VERSION, and its build in VERSION/build.
 "sh tests/run mixed-versions" makes that directory from the Git history.
 """
 import json
@@ -12,28 +12,22 @@ import unittest
 
 from harness import proxy, stories, userdir
 
-V1_0, V1_1, NEW = "1.0.0", "1.1.0", "the version under test"
+OLD, NEW = "the preceding release", "the version under test"
 # The replies of zkq-web to a request member and to a method that it does not know.
 REFUSAL = re.compile(rb"([a-z]+\.[a-z_]+)(?: has no parameter '(\w+)'|: no such method)")
-# The pairs of a method and a member (None for the method itself) that a client may try although the user has not asked
-# for a new feature. After the refusal, the client must do its work without them.
-FALLBACKS = {
-    ("identity.get", None),
-    ("schedule.set", "known_followers"),
-    ("store.problems", None),
-    ("task.measure", None),
-    *(("task." + name, "auto_history") for name in ("explain", "get", "list", "select", "wait")),
-}
 DEADLINE_S = 120
 
 
 def build_of(version):
-    """Returns the build directory of a version, or skips the test."""
+    """Returns the build directory of OLD or NEW, or skips the test."""
     if version == NEW:
         return stories.OPTIONS.build
-    if not os.environ.get("ZKQ_TEST_RELEASES"):
+    releases = os.environ.get("ZKQ_TEST_RELEASES")
+    if not releases:
         raise unittest.SkipTest("ZKQ_TEST_RELEASES is not set; use 'sh tests/run mixed-versions'")
-    return os.path.abspath(os.path.join(os.environ["ZKQ_TEST_RELEASES"], version, "build"))
+    # The directory may still have the builds that an earlier checkout has needed.
+    newest = max(os.listdir(releases), key=lambda name: [int(part) for part in name.split(".")])
+    return os.path.abspath(os.path.join(releases, newest, "build"))
 
 
 class RefusalRecorder(proxy.Forwarder):
@@ -58,7 +52,7 @@ class Cluster(stories.Cluster):
     log_level = "info"
 
     def __init__(self, version, **options):
-        build_of(V1_0)
+        build_of(OLD)
         super().__init__(**options)
         self.version = version
         self.recorder = self.url = None
@@ -91,8 +85,9 @@ class Cluster(stories.Cluster):
         self.url = "http://%s/%s" % (self.recorder.endpoint, link[3])
         return web
 
-    def unexpected_refusals(self):
-        return self.recorder.refusals - FALLBACKS
+    def refusals(self):
+        """Returns the pairs of a method and a member (None for the method itself) that zkq-web has not known."""
+        return self.recorder.refusals
 
 
 class Client(userdir.Client):

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every option of every command of 1.0.0 works when the client and zkq-web have different versions.
+"""Every option of every command of the preceding release works when the client and zkq-web differ in version.
 
 The commands and options come from the help of the old client, so none can be forgotten. Each option is tried in a
-command line of its own. The reference is a cluster on which everything is 1.0.0: a command line that succeeds there
+command line of its own. The reference is a cluster on which everything is old: a command line that succeeds there
 must also succeed with mixed versions, and no command line may cause a request that the server does not know.
 """
 import itertools
@@ -13,7 +13,7 @@ import unittest
 
 from harness import stories
 from versions import mixed
-from versions.mixed import NEW, V1_0
+from versions.mixed import NEW, OLD
 
 # These commands cannot work through a URL, or contact no cluster.
 LOCAL_COMMANDS = ("admin", "dev", "notify", "token", "web")
@@ -280,9 +280,9 @@ def run_cases(client_version, server_version):
         objects = Objects(client)
         results = {
             (command, arguments): client.zkq(*command.split(), *objects.expand(arguments), code=None)
-            for command, arguments in make_cases(mixed.Client(cluster, "help", V1_0, by_url=True))
+            for command, arguments in make_cases(mixed.Client(cluster, "help", OLD, by_url=True))
         }
-        return results, cluster.unexpected_refusals()
+        return results, cluster.refusals()
 
 
 class Options(unittest.TestCase):
@@ -290,13 +290,13 @@ class Options(unittest.TestCase):
 
     @stories.slow
     def test_all_options(self):
-        reference, _ = run_cases(V1_0, V1_0)
+        reference, _ = run_cases(OLD, OLD)
         successes = [case for case, done in reference.items() if done.returncode == 0]
-        print("%d of %d command lines succeed with 1.0.0; the others:" % (len(successes), len(reference)))
+        print("%d of %d command lines succeed with the old version; the others:" % (len(successes), len(reference)))
         print("".join(done.stderr for done in reference.values() if done.returncode != 0))
         self.assertEqual({command for command, _ in successes}, set(ARGUMENTS))
 
-        for client_version, server_version in (NEW, V1_0), (V1_0, NEW):
+        for client_version, server_version in (NEW, OLD), (OLD, NEW):
             with self.subTest(client=client_version, server=server_version):
                 results, refusals = run_cases(client_version, server_version)
                 self.assertEqual(refusals, set())

@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An older cluster is upgraded one daemon at a time, and then downgraded, while clients of both versions use it."""
+"""A cluster of the preceding release is upgraded one daemon at a time, while clients of both versions use it."""
 import concurrent.futures
 import itertools
+import json
 import os
 import threading
 import unittest
 
 from harness import stories
 from versions import mixed
-from versions.mixed import NEW, V1_0, V1_1
+from versions.mixed import NEW, OLD
 
 # Larger than what fits into a task's znode, so that every job needs the store.
 INPUT_BYTES = 100000
@@ -44,42 +45,40 @@ class User:
 
 
 class Upgrade(unittest.TestCase):
-    def test_from_1_0(self):
-        self.upgrade_and_downgrade(V1_0)
-
-    def test_from_1_1(self):
-        self.upgrade_and_downgrade(V1_1)
-
-    def upgrade_and_downgrade(self, old):
+    def test_rolling_upgrade(self):
         """Every job succeeds with the right files, each member runs once, and the transaction log is valid."""
-        with mixed.Cluster(old, own_server=True) as cluster:
+        with mixed.Cluster(OLD, own_server=True) as cluster:
+            # In the order of "Upgrading" in zkq-install(7).
             starters = {
-                "d1": lambda: cluster.dispatcher("d1"),
-                "w1": lambda: cluster.worker("w1", queues=",".join(QUEUES)),
                 "s1": lambda: cluster.store("s1", wait=False),
+                "d1": lambda: cluster.dispatcher("d1"),
                 "d2": lambda: cluster.dispatcher("d2"),
-                "web": cluster.start_web,
+                "w1": lambda: cluster.worker("w1", queues=",".join(QUEUES)),
                 "w2": lambda: cluster.worker("w2", queues=",".join(QUEUES)),
+                "web": cluster.start_web,
             }
             daemons = {name: start() for name, start in starters.items()}
             cluster.ready(2)
             cluster.wait(lambda: daemons["s1"].address, mixed.DEADLINE_S, "the store is ready")
-            self.assertEqual(cluster.zkq("queue", "create", QUEUES[1]).returncode, 0)
+            self.assertEqual(cluster.zkq("queue", "create", QUEUES[1], "--keep-history=400d").returncode, 0)
 
             ledger = stories.Ledger(cluster.folder)
             users = [
                 User(mixed.Client(cluster, "user%d" % number, version, by_url), QUEUES[number % 2], ledger)
-                for number, (version, by_url) in enumerate(itertools.product((old, NEW), (False, True)))
+                for number, (version, by_url) in enumerate(itertools.product((OLD, NEW), (False, True)))
             ]
+            doctor = mixed.Client(cluster, "doctor", NEW, by_url=False)
+            findings = json.loads(doctor.zkq("doctor", "--json", code=None).stdout)["items"]
+            self.assertEqual([one for one in findings if one["level"] == "error"], [])
             over = threading.Event()
             with concurrent.futures.ThreadPoolExecutor(len(users)) as pool:
                 futures = [pool.submit(user.work_until, over) for user in users]
                 try:
-                    for version, name in itertools.product((NEW, old), starters):
+                    cluster.version = NEW
+                    for name, start in starters.items():
                         self.await_progress(cluster, users, futures)
                         self.assertEqual(daemons[name].terminate(), 0)
-                        cluster.version = version
-                        daemons[name] = starters[name]()
+                        daemons[name] = start()
                     self.await_progress(cluster, users, futures)
                 finally:
                     over.set()
@@ -87,7 +86,7 @@ class Upgrade(unittest.TestCase):
                 future.result()
 
             self.assertCountEqual(ledger.lines(), [line for user in users for line in user.finished])
-            self.assertEqual(cluster.unexpected_refusals(), set())
+            self.assertEqual(cluster.refusals(), set())
             cluster.judge()
 
     @staticmethod

@@ -7,7 +7,7 @@ import unittest
 
 from harness import SOURCE, stories
 from versions import mixed
-from versions.mixed import NEW, V1_0
+from versions.mixed import NEW, OLD
 
 # Larger than what fits into a task's znode, so that the file goes through the store.
 LARGE_FILE_BYTES = 300000
@@ -40,6 +40,12 @@ tz: UTC
 schedules:
   %(name)s-load: {at: '0 1 1 1 *', shell: 'echo load $ZKQ_DATE >> %(ledger)s'}
   %(name)s-report: {at: '0 2 1 1 *', follows: %(name)s-load, shell: 'echo report $ZKQ_DATE >> %(ledger)s'}
+"""
+
+STORED_JOB = """
+queue: default
+schedules:
+  %(name)s: {at: never, parameters: {ORDER: {pattern: '[0-9]+'}}, shell: 'test -e %(flag)s && echo order $ORDER'}
 """
 
 PYTHON_PROGRAM = """
@@ -152,6 +158,16 @@ class Work(unittest.TestCase):
         for schedule in "-load", "-report":
             client.zkq("cron", "remove", name + schedule)
 
+    def check_stored_job(self, client):
+        """A leader skips the runs of a client that has not marked them as checked."""
+        name = os.path.basename(client.directory) + "-stored"
+        client.write("stored.yaml", STORED_JOB % {"name": name, "flag": client.path("flag")})
+        client.zkq("cron", "apply", "stored.yaml")
+        client.zkq("cron", "run", name, "--wait", "--env=ORDER=7", code=1)
+        client.write("flag", "")
+        self.assertEqual(client.zkq("retry", "--follow", "last").stdout, "order 7\n")
+        client.zkq("cron", "remove", name)
+
     def check_watch(self, client):
         task = client.submit("--hold", "true")
         with client.start("status", "--watch", "--json", task) as process:
@@ -177,30 +193,30 @@ class Work(unittest.TestCase):
             for name, by_url in ("direct", False), ("remote", True):
                 client = mixed.Client(cluster, name, client_version, by_url)
                 self.check_files(client)
-                if client_version == NEW:
-                    self.check_apply(client)
+                self.check_apply(client)
                 self.check_corrected_pipeline(client, retry_version=client_version)
                 self.check_schedules(client)
+                self.check_stored_job(client)
                 self.check_watch(client)
                 self.check_programs(client, client_version, client_version)
-            self.assertEqual(cluster.unexpected_refusals(), set())
+            self.assertEqual(cluster.refusals(), set())
             cluster.judge()
 
     def test_new_client_with_old_servers(self):
-        self.check_work(NEW, V1_0)
+        self.check_work(NEW, OLD)
 
     def test_old_client_with_new_servers(self):
-        self.check_work(V1_0, NEW)
+        self.check_work(OLD, NEW)
 
     def test_old_programs_with_new_library(self):
-        with mixed.Cluster(V1_0) as cluster:
+        with mixed.Cluster(OLD) as cluster:
             cluster.start_all()
-            self.check_programs(mixed.Client(cluster, "user", V1_0, by_url=False), V1_0, NEW)
+            self.check_programs(mixed.Client(cluster, "user", OLD, by_url=False), OLD, NEW)
 
     def test_client_is_upgraded_between_tries(self):
         """The new client continues a pipeline with the notes that the old one has left, and the reverse."""
-        with mixed.Cluster(V1_0) as cluster:
+        with mixed.Cluster(OLD) as cluster:
             cluster.start_all()
-            for name, first, second in ("up", V1_0, NEW), ("down", NEW, V1_0):
+            for name, first, second in ("up", OLD, NEW), ("down", NEW, OLD):
                 client = mixed.Client(cluster, name, first, by_url=False)
                 self.check_corrected_pipeline(client, retry_version=second)
