@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} is running out of memory for {{ $labels.account }}. Run: zkq doctor"
 
+      # The problem lasts for a day after the last loss.
+      - alert: ZkqHistoryIncomplete
+        expr: zkq_problems{code="HistoryIncomplete"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} queues have lost results that the store had not yet recorded. Run: zkq doctor"
+
       - alert: ZkqQuarantined
         expr: zkq_quarantined_znodes > 0
         for: 10m

@@ -7,8 +7,8 @@
  * next to each configuration file: ~/.config/zkq/keys and /etc/zkq/keys, or only next to the file given by --config.
  * The SECRET of a limited key (zk/acl.h) begins with CREDENTIAL_LIMITED, so that it is never made an admin key.
  *
- * A personal token has the form of a limited key, because clients of 1.0 send nothing else. Only zkq-web accepts it, so
- * it is kept apart from the access keys and is never presented to ZooKeeper.
+ * A personal token has the form of a limited key. Only zkq-web accepts it, so it is kept apart from the access keys and
+ * is never presented to ZooKeeper.
  */
 #pragma once
 

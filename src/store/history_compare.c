@@ -202,19 +202,6 @@ publish_outcome(struct comparison *comparison)
 	return error;
 }
 
-/* Returns ZKQ_EBUSY if an instance runs that changes the files without keeping the inventory. */
-static int
-check_instances(struct zkq_call *call)
-{
-	json_auto_t *instances = NULL;
-	const int error = store_read_instances(call, &instances);
-
-	EACH_ITEM (instance, instances)
-		if (error == ZKQ_OK && !get_bool(instance, "keeps_inventory"))
-			return ZKQ_EBUSY;
-	return error;
-}
-
 static void
 log_outcome(const struct comparison *comparison)
 {
@@ -238,9 +225,7 @@ history_compare(struct zkq_call *call, const char *space, const char *backend_id
 
 	if (error != ZKQ_OK || !has_record(settings) || !queue_has_history(&settings->record.queue))
 		return error;
-	error = check_instances(call);
-	if (error == ZKQ_OK)
-		error = handshake_touch(call, space, &handshake);
+	error = handshake_touch(call, space, &handshake);
 	if (error != ZKQ_OK || !handshake_is_of_space(handshake, space))
 		return error;
 	json_auto_t *record = store_record_parse(handshake.store);

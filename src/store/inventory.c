@@ -11,8 +11,8 @@
 
 /*
  * Returns the first day whose number is valid, if the files were counted when "history_since" had the given value.
- * Whoever deletes files on purpose raises that time first, and so does a store of version 1.1. The day that contains
- * the time can get new files afterwards.
+ * Whoever deletes files on purpose raises that time first. The day that contains the time can get new files
+ * afterwards.
  */
 static int32_t
 find_first_valid_day(const json_t *record, int64_t counted_since_ms)

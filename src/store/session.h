@@ -61,8 +61,8 @@ bool session_check_token(const struct session *session, const char *token, struc
 /* Returns a new object that has the member true for the space of each existing queue. */
 json_t *session_list_spaces(const struct session *session);
 /*
- * Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. Only versions
- * before 1.2 begin to use such a backend.
+ * Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. A tree has such
+ * a backend only if a version before 1.2 has begun to use it.
  */
 bool session_owns_backend(const struct session *session);
 /* Returns the id of the backend, once the session is ready. */

@@ -109,18 +109,14 @@ START_TEST(no_session_is_a_finding)
 }
 END_TEST
 
-START_TEST(old_dispatcher_ignores_max_priority)
+/* A standby counts too, because it may lead at any time. tests/unit/test_checks.c has the boundaries. */
+START_TEST(old_daemons_are_errors)
 {
-	static const char standby[] = "/zkq/candidates/0123456789abcdef0123456789abcdef-n_0000000004";
-
-	make(LEADER, "{\"v\":1,\"name\":\"d1\",\"host\":\"a\",\"pid\":1,\"version\":\"1.10.0\"}");
-	make("%s", "{\"v\":1,\"name\":\"d2\",\"host\":\"b\",\"pid\":1,\"version\":\"1.0.0\"}", standby);
-	ck_assert_str_eq(examine("release", "level"), "note note");
-	ck_assert_int_eq(invoke("queue.set", "{'queue':'default','max_priority':4}"), ZKQ_OK);
-	ck_assert_str_eq(examine("release", "level code values.dispatcher"),
-	    "note:DispatcherVersionDiffers:- note:DispatcherVersionDiffers:- warning:MaxPriorityIgnored:d2");
-	ck_assert_int_eq(do_op(OP_DELETE, standby, NULL, 0), RC_OK);
-	ck_assert_str_eq(examine("release", "level"), "note");
+	make(LEADER, "{\"v\":1,\"name\":\"d1\",\"host\":\"a\",\"pid\":1}");
+	ck_assert_str_eq(examine("release", "code"), "");
+	make("/zkq/candidates/0123456789abcdef0123456789abcdef-n_0000000004",
+	    "{\"v\":1,\"name\":\"standby\",\"host\":\"b\",\"pid\":1,\"version\":\"1.1.0\"}");
+	ck_assert_str_eq(examine("release", "level code object"), "error:DaemonTooOld:dispatcher standby");
 }
 END_TEST
 
@@ -128,6 +124,5 @@ int
 main(void)
 {
 	return RUN_TESTS("doctor", damaged_structure, cost_does_not_grow_with_tasks, draining_worker,
-	    tasks_that_do_not_start, schedules_and_foreign_znodes, no_session_is_a_finding,
-	    old_dispatcher_ignores_max_priority);
+	    tasks_that_do_not_start, schedules_and_foreign_znodes, no_session_is_a_finding, old_daemons_are_errors);
 }

@@ -509,8 +509,6 @@ START_TEST(shares_of_queues)
 }
 END_TEST
 
-#define LEADER_1_0 "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"ready\":true,\"version\":\"1.0.0\"}"
-
 /* The queue "default" has all four slots, and both queues have a waiting task. "id" is that of "default". */
 static void
 begin_contest(const char *render_settings)
@@ -536,10 +534,6 @@ START_TEST(explains_the_share_that_a_task_waits_for)
 	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("name slots_used share share_due"), "default:4:1:0.25 render:0:0:0.75");
 
-	/* What the queues hold is still true under an old leader, but that leader does not decide by it. */
-	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADER_1_0, 0), RC_OK);
-	ck_assert_str_eq(explain(id, members), "NoSlot:1:0.25:-:-:-");
-
 	ck_assert_int_eq(invoke("queue.pause", "{'queue':'render'}"), ZKQ_OK);
 	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("slots_used share"), "4:- 0:-");
@@ -559,8 +553,6 @@ START_TEST(explains_a_limited_priority)
 	submit_json("'priority':0,'on':'w1'");
 	ck_assert_str_eq(explain(id, "max_priority higher"), "4:4");
 
-	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADER_1_0, 0), RC_OK);
-	ck_assert_str_eq(explain(urgent, "priority max_priority higher"), "9:-:0");
 	ck_assert_int_eq(invoke("queue.list", "{}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("max_priority"), "4 9");
 }

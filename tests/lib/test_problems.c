@@ -311,7 +311,7 @@ START_TEST(a_task_never_fits_beside_the_services)
 }
 END_TEST
 
-/* Makes the leader publish that w1 has been reserved for the task. minutes < 0 omits the time, like version 1.0. */
+/* Makes the leader publish that w1 has been reserved for the task. minutes < 0 omits the time. */
 static void
 publish_reservation(const char *task, int minutes, bool keeps_places)
 {
@@ -373,7 +373,7 @@ START_TEST(a_reservation_keeps_a_place_idle)
 	ck_assert_pstr_eq(json_string_value(json_array_get(json_object_get(limit, "kept_for"), 0)), keeper);
 	ck_assert(get_bool(json_object_get(item_at(1), "reservation"), "keeps_places"));
 
-	publish_reservation(keeper, 61, false); /* like version 1.1 */
+	publish_reservation(keeper, 61, false);
 	ck_assert_str_eq(problems("code"), "");
 	ck_assert_int_eq(invoke("task.explain", "{'ids':['%s']}", id), ZKQ_OK);
 	ck_assert_pstr_eq(get_string(item_at(0), "reason_code"), "Ready");

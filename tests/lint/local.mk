@@ -1,7 +1,7 @@
 # Checks of the source tree and the build products. "selftest" shows that each check can fail.
 # Instrumented objects call their runtime library, which the checks would report.
 if !SANITIZERS
-TESTS += %D%/guides %D%/manual %D%/new-files-selftest %D%/run %D%/selftest %D%/version
+TESTS += %D%/guides %D%/manual %D%/new-files-selftest %D%/releases %D%/run %D%/selftest %D%/version
 endif
 
 # The checks alone, without building the test programs.
@@ -42,6 +42,7 @@ EXTRA_DIST += \
 	%D%/reasons \
 	%D%/recipes \
 	%D%/references \
+	%D%/releases \
 	%D%/rules \
 	%D%/run \
 	%D%/sample \

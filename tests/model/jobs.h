@@ -36,8 +36,7 @@
 	    "Leader: final members of a cancelled job are cancelled too if it is held and has not started") \
 	X(started, "Leader: whether a job has started is derived from its members") \
 	X(unneeded_started, "Leader: a job with an unneeded member has started") \
-	X(inherit_unneeded, "Leader: a member that needs an unneeded one is unneeded too") \
-	X(unneeded_is_skipped, "End: an unneeded member also gets the mark of a skipped one")
+	X(inherit_unneeded, "Leader: a member that needs an unneeded one is unneeded too")
 
 /* X(name, default, text) */
 #define NUMBERS(X) \
@@ -51,7 +50,6 @@
 /* X(constant, name, text); each has a budget, which is 0 by default. */
 #define FAULTS(X) \
 	X(FAULT_NEW_LEADER, "expire_leader", "another dispatcher takes over") \
-	X(FAULT_OLD_LEADER, "old_leader", "a dispatcher of version 1.0.0 takes over") \
 	X(FAULT_LOST_LEADER, "lost_leader_write", "a transaction of the leader, or its reply, is lost") \
 	X(FAULT_EXPIRE_SUBMITTER, "expire_submitter", "the session of the submitter expires") \
 	X(FAULT_KILL_SUBMITTER, "kills", "the submitter is killed") \
@@ -141,7 +139,6 @@ struct conditions {
 
 /* A new leader starts with nothing of this. */
 struct leader {
-	uint8_t is_old; /* it does not know the mark "unneeded" */
 	uint8_t claims_read;
 	uint8_t listed[SEGMENTS], marks_listed[SEGMENTS];
 	uint8_t listed_closed; /* the first segment was listed after it was closed */

@@ -70,15 +70,6 @@ list_tasks(const struct state *state, struct steps *steps, int segment)
 	take_read(state, steps, &next, "the tasks of segment", segment);
 }
 
-/* Returns what a leader concludes from the marks of a member with this outcome. */
-static enum outcome
-read_marks(const struct leader *leader, enum outcome outcome)
-{
-	if (outcome != OUTCOME_UNNEEDED || !leader->is_old)
-		return outcome;
-	return setup.unneeded_is_skipped ? OUTCOME_SKIPPED : OUTCOME_DONE;
-}
-
 static void
 list_marks(const struct state *state, struct steps *steps, int segment)
 {
@@ -90,7 +81,7 @@ list_marks(const struct state *state, struct steps *steps, int segment)
 	for (int member = 0; member < MEMBERS; member++) {
 		if (segment_of(member) != segment)
 			continue;
-		next.leader.mark[member] = (uint8_t)read_marks(&state->leader, state->mark[member]);
+		next.leader.mark[member] = state->mark[member];
 		if (next.leader.view[member] == VIEW_GONE)
 			next.leader.view[member] = VIEW_ENDED;
 	}
@@ -289,14 +280,13 @@ decide_member(const struct state *state, struct steps *steps, int member)
 static const char *
 result_violation(const struct state *state)
 {
-	/* A leader of version 1.0.0 may fail a job that has unneeded members. */
 	const bool may_fail = state->used[FAULT_FAIL] || state->used[FAULT_WORKER_DOWN] || state->used[FAULT_CANCEL] ||
-	    state->used[FAULT_START_BY] || state->used[FAULT_OLD_LEADER];
+	    state->used[FAULT_START_BY];
 
 	for (int member = 0; member < MEMBERS; member++) {
 		const enum outcome mark = state->leader.mark[member];
 
-		if (mark != read_marks(&state->leader, state->outcome[member]))
+		if (mark != state->outcome[member])
 			return "J5: the result of a job has wrong counts";
 		if (mark != OUTCOME_DONE && mark != OUTCOME_UNNEEDED && !may_fail)
 			return "J5: a job is not done, although nothing has failed";
@@ -382,10 +372,6 @@ leader_step(const struct state *state, struct steps *steps)
 	next.leader = (struct leader){ .record = RECORD_UNREAD };
 	if (spend(&next, FAULT_NEW_LEADER))
 		steps_take(steps, &next, true, "another dispatcher takes over");
-	next = *state;
-	next.leader = (struct leader){ .is_old = true, .record = RECORD_UNREAD };
-	if (spend(&next, FAULT_OLD_LEADER))
-		steps_take(steps, &next, true, "a dispatcher of version 1.0.0 takes over");
 	if (!leader->claims_read)
 		read_claims(state, steps);
 	if (!leader->claims_read && setup.claims_first)

@@ -343,8 +343,12 @@ START_TEST(flood_pauses_once_for_a_stopped_store)
 	ck_assert_int_eq(seen.unrecorded, unrecorded);
 	ck_assert_int_eq(read_note().count, 1);
 	ck_assert(has_problem());
-	for (const struct znode *marker = find(QUEUE "/hooks")->children; marker; marker = marker->next)
-		ck_assert_msg(!strstr(marker->name, "HistoryIncomplete"), "version 1.0 cannot delete %s", marker->path);
+	/* The target has been notified. */
+	const struct znode *marker = find(QUEUE "/hooks")->children;
+
+	while (marker && !strstr(marker->name, "HistoryIncomplete"))
+		marker = marker->next;
+	ck_assert_ptr_nonnull(marker);
 	check_queue_runs();
 	end();
 }

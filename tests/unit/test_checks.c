@@ -69,7 +69,7 @@ setup(void)
 	facts = (struct facts){ .hosts = "zk1,zk2,zk3",
 		.root = "/zkq",
 		.key_advice = "get the key",
-		.version = "1.0.0",
+		.version = "99.1.0",
 		.servers = servers,
 		.server_count = 3,
 		.connected = true,
@@ -85,7 +85,7 @@ setup(void)
 		.permissions =
 		    parse("[{'path':'/zkq/queues/default/inbox','action':'submit to it','result':'allowed'}]"),
 		.dispatchers = parse("[{'name':'d1','host':'a','candidate_seconds':100},{'name':'d2','host':'a'}]"),
-		.workers = parse("[{'name':'w1','host':'b','version':'1.0.0','state':'up','claims':0,"
+		.workers = parse("[{'name':'w1','host':'b','version':'99.1.0','state':'up','claims':0,"
 				 "'queues':['default'],'users':{'default':'zkq-task'},'log':'10.0.0.7:9797'}]"),
 		.clocks = parse("[{'worker':'w1','offset_seconds':0.1}]"),
 		.queues = parse("[{'name':'default','submitters':'key admin','workers':1,'max_waiting':200000}]") };
@@ -440,14 +440,53 @@ START_TEST(daemons)
 	put_string(worker, "unserved", "queue render: no user \"render\"");
 	expect("warning workers worker w1: does not serve queue render: no user", "zkq.conf");
 	setup();
-	put_string(worker, "version", "0.9.0");
-	expect("note release worker w1: runs zkq 0.9.0, but this client is 1.0.0", "upgrading");
+	put_string(worker, "version", "99.0.0");
+	expect("note release worker w1: runs zkq 99.0.0, but this client is 99.1.0", "upgrading");
 	setup();
 	put_string(worker, "unenforced", "no cgroup v2");
 	expect("note enforcement worker w1: no cgroup v2", "zkq-worker(8)");
 	add_value(facts.workers, json_deep_copy(worker));
 	json_object_del(add_value(facts.workers, json_deep_copy(worker)), "unenforced");
 	expect("note enforcement worker w1 and 1 more: no cgroup v2", "zkq-worker(8)");
+}
+END_TEST
+
+/* Gives one daemon of each kind a version. Returns the level and the object of each finding about versions. */
+static const char *
+judge_version(int major, int minor, const char *rest)
+{
+	const char *text = "";
+
+	setup();
+	facts.stores = parse("[{'name':'s1','location':'/srv','address':'10.0.0.8:9798'}]");
+	json_t *records[] = { json_array_get(facts.dispatchers, 1), worker, json_array_get(facts.stores, 0) };
+
+	for (size_t i = 0; i < sizeof records / sizeof *records; i++)
+		put_format(records[i], "version", "%d.%d%s", major, minor, rest);
+	judge();
+	EACH_ITEM (finding, findings)
+		if (has_string(finding, "check", "release"))
+			text = arena_printf(&arena, "%s%s %s;", text, get_string(finding, "level"),
+			    get_string(finding, "object"));
+	return text;
+}
+
+START_TEST(daemons_before_the_preceding_release)
+{
+	static const char errors[] = "error dispatcher d2;error worker w1;error store s1;";
+	static const char notes[] = "note dispatcher d2;note worker w1;";
+	char *dot;
+	const int major = (int)strtol(PRECEDING_RELEASE, &dot, 10), minor = (int)strtol(dot + 1, NULL, 10);
+
+	ck_assert_str_eq(judge_version(1, 0, ".0"), errors);
+	ck_assert_str_eq(judge_version(major - 1, minor + 10, ".0"), errors);
+	if (minor > 0)
+		ck_assert_str_eq(judge_version(major, minor - 1, ".99"), errors);
+	ck_assert_str_eq(judge_version(major, minor, ".0"), notes);
+	ck_assert_str_eq(judge_version(major, minor, ".1"), notes);
+	ck_assert_str_eq(judge_version(major, minor + 8, ".0"), notes); /* numbers are not compared as text */
+	ck_assert_str_eq(judge_version(major + 9, 0, ".0"), notes);
+	ck_assert_str_eq(judge_version(99, 1, ".0"), "");
 }
 END_TEST
 
@@ -605,6 +644,7 @@ main(void)
 	tcase_add_test(cases, permissions);
 	tcase_add_test(cases, structure);
 	tcase_add_test(cases, daemons);
+	tcase_add_test(cases, daemons_before_the_preceding_release);
 	tcase_add_test(cases, output_ports);
 	tcase_add_test(cases, worker_on_a_server);
 	tcase_add_test(cases, queues);

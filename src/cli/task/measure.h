@@ -10,7 +10,7 @@
 struct measurer {
 	json_t *failed_workers; /* the names of the workers that are not asked again, as keys; NULL = none */
 	int64_t failed_ms;      /* the time that has been spent on failed requests */
-	bool unavailable;       /* the method has failed, as it does with zkq-web 1.0 */
+	bool unavailable;       /* the method has failed, so it is not called again */
 };
 
 /* Returns whether the object of task.get describes a single task that its worker has started, and that is live. */

@@ -25,8 +25,8 @@ struct turn {
 };
 
 /*
- * The width of a manual try, which belongs to no backfill. Clients before 1.2 write 0 instead, also in the retry of a
- * try that had this width, and all versions ignore the value otherwise.
+ * The width of a manual try, which belongs to no backfill. A leader, also one of version 1.2, skips a manual try of a
+ * stored job with another width: its client has not checked that the try repeats no work. The value has no other use.
  */
 #define TURN_MANUAL_WIDTH 1
 

@@ -66,7 +66,7 @@ struct reservation_view {
 	bool keeps_places;       /* a place in each of its limits is kept for it too */
 	/*
 	 * Since when this worker is reserved for this task, in ms since 1970 on the servers' clock. A new leader begins
-	 * anew. 0 = unknown, because the leader has version 1.0.
+	 * anew. 0 = the leader's record has no valid time.
 	 */
 	int64_t since_ms;
 	/* The task that the worker has had longest among those that hold what "task" lacks; NULL = it lacks nothing. */

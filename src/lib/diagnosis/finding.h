@@ -6,6 +6,9 @@
 
 #include "lib/diagnosis/facts.h"
 
+/* The oldest minor version that can share a cluster with this one. tests/lint/releases compares it with NEWS. */
+#define PRECEDING_RELEASE "1.2"
+
 struct checker {
 	const struct facts *facts;
 	struct arena *arena;

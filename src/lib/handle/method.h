@@ -63,7 +63,7 @@ struct method {
 int params_validate(struct zkq_call *call, const struct param *params);
 /*
  * Returns the name of the member that params_validate() has rejected as unknown, or NULL if message is about something
- * else. The message may come from zkq-web of any 1.x version. The name is borrowed from request.
+ * else. The message may come from zkq-web of another version. The name is borrowed from request.
  */
 const char *params_find_unknown(const char *method, json_t *request, const char *message);
 /*

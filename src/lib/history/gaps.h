@@ -25,7 +25,7 @@ struct missing_period {
 const char *missing_cause_word(enum missing_cause cause);
 /*
  * Sets *periods to an array of *count periods in call->arena, sorted by their start. They may overlap, and may be
- * longer than necessary. A queue that has never lost a result has none, even without a history. Losses under a leader
+ * longer than necessary. A queue that has never lost a result has none, even without a history. Losses from the time
  * of version 1.0, and in a restore that no daemon has noticed, can be missing. Returns ZKQ_ENOQUEUE, ZKQ_ENOAUTH, or an
  * error of call_await().
  */

@@ -60,7 +60,7 @@ int history_is_kept(struct zkq_call *call, const char *queue, bool *is_kept);
  * Returns ZKQ_OK, the first error of the visitor or of call_read(), or one of these, for which call->error has a
  * message. The records that were visited before an error are incomplete, and those of a damaged file may be wrong.
  *
- *     ZKQ_ESTOREDOWN   the store cannot be reached, or is too old to read the history
+ *     ZKQ_ESTOREDOWN   the store cannot be reached
  *     ZKQ_EDAMAGED     a file is damaged
  *     ZKQ_ENOAUTH      the handle has no access key that may read the queue's files
  *     ZKQ_ESIZE        the period has too many files or tasks

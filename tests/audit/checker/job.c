@@ -463,9 +463,10 @@ check_summary(struct step *step, const struct job *job, const struct task *entry
 			finding_fault(step, "J5", "the result of job %s counts %lld members as %s, but the log has %d",
 			    audit_task_id(entry), count, state_words[state], job->counts[state]);
 	}
-	/* A job with unneeded members may also fail, because a leader of version 1.0.0 does not know their mark. */
-	if ((parse_state(entry->state) == STATE_FAILED && job->counts[STATE_DONE] == job->size) ||
-	    (parse_state(entry->state) == STATE_DONE && job->counts[STATE_DONE] + job->unneeded != job->size))
+	const bool has_succeeded = job->counts[STATE_DONE] + job->unneeded == job->size;
+
+	if ((parse_state(entry->state) == STATE_FAILED && has_succeeded) ||
+	    (parse_state(entry->state) == STATE_DONE && !has_succeeded))
 		finding_fault(step, "J5", "job %s ends as %s, although %d of its %d members are done",
 		    audit_task_id(entry), entry->state, job->counts[STATE_DONE], job->size);
 }

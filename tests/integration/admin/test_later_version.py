@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Records as a later 1.x version would write them: this version must do them no harm."""
+"""Records as a later version would write them: this version must do them no harm."""
 
 import json
 import os

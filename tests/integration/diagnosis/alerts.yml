@@ -166,6 +166,20 @@ tests:
             exp_annotations:
               summary: "Queue q is running out of memory for keys. Run: zkq doctor"
 
+  - name: a history loses records
+    interval: 1m
+    input_series:
+      - {series: 'zkq_problems{code="HistoryIncomplete", level="warning"}', values: 0x4 2x4}
+      - {series: 'zkq_problems{code="QueuePaused", level="warning"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: ZkqHistoryIncomplete, exp_alerts: []}
+      - eval_time: 5m
+        alertname: ZkqHistoryIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, code: HistoryIncomplete, level: warning}
+            exp_annotations:
+              summary: "2 queues have lost results that the store had not yet recorded. Run: zkq doctor"
+
   - name: tasks stay quarantined
     interval: 1m
     input_series:

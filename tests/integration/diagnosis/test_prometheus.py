@@ -190,9 +190,10 @@ class Monitoring(unittest.TestCase):
             expect_alerts(submit_many_keys, "ZkqQueueNearlyFull")
             expect_alerts(crash_leader_repeatedly, "ZkqLeaderChanges")
             expect_alerts(dispatcher.terminate, "ZkqNoLeader")
+        # See the tests below, and alerts.yml.
         self.assertEqual(
-            alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqScheduleOverdue"}
-        )  # see the tests below
+            alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqHistoryIncomplete", "ZkqScheduleOverdue"}
+        )
 
     @stories.slow
     def test_store_fires_alerts(self):

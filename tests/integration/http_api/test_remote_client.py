@@ -184,7 +184,7 @@ class Choice(Case):
         self.serve(workers=0)
         url = "http://" + self.enterContext(Renamer(("127.0.0.1", self.web.port))).endpoint
         outcome = self.zkq("queue", "pause", "--reason=repair", "default", ZKQ_URL=url)
-        self.expect(outcome, 64, "zkq-web is too old for the parameter 'reason'; upgrade zkq-web to version 1.")
+        self.expect(outcome, 64, "zkq-web is too old for the parameter 'reason'; upgrade zkq-web to version ")
         self.expect(self.zkq("queue", "pause", "default", ZKQ_URL=url), 0)
 
         program = "import sys, zkq; zkq.Client(sys.argv[1]).call('queue.pause', queue='default', reason='repair')"

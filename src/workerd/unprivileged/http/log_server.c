@@ -8,7 +8,7 @@
  *
  *     GET /log/<id>/<attempt>/process
  *         A JSON object with the members pid, cpu_seconds and memory_bytes of a running attempt. Unknown values are
- *         left out, so the object is empty if the attempt has no main process. Version 1.0 responds with status 404.
+ *         left out, so the object is empty if the attempt has no main process.
  */
 #include "config.h"
 
