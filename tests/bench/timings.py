@@ -81,15 +81,15 @@ def timings(table, quick):
     """Runs the timed integration tests one at a time, each on a private server, and lists the figures that they
     report."""
     figures = []
-    stories.report_figure = lambda *figure: figures.append(figure)
+    stories.report_figure = lambda *figure, is_limit=False: figures.append((*figure, is_limit))
     stories.OPTIONS.all = not quick
     for case in find_timed_tests():
         figures.clear()
         with contextlib.redirect_stdout(sys.stderr):
             result = unittest.TestSuite([case]).run(unittest.TestResult())  # a suite also runs setUpClass()
         table.part(case.id())
-        for what, value, unit, most in figures:
-            table.add(what, value, unit, most=most)
+        for what, value, unit, most, is_limit in figures:
+            table.add(what, value, unit, most=most, counted=is_limit)
         for _, text in result.errors + result.failures + result.skipped:
             table.text("not completed", text.splitlines())
         table.failed |= not result.wasSuccessful()

@@ -19,7 +19,7 @@ VIEW_BYTES = 100000
 STREAM_BYTES_PER_S = 5000
 FOLLOWED_LINES = 2000
 READS_PER_S = 500
-SERVER_BYTES = 150 * 10**6
+SERVER_MB = 150
 IDLE_S = 60  # zkq web closes its ZooKeeper session this long after the last viewer has left
 
 
@@ -64,6 +64,7 @@ class Budgets(unittest.TestCase):
     maxDiff = None
 
     @stories.slow
+    @stories.timed
     def test_large_cluster(self):
         """Every view keeps its budget of data, and long names do not break the layout."""
         with open_console(Large, record_network=True) as (cluster, large, page):
@@ -78,9 +79,7 @@ class Budgets(unittest.TestCase):
             page.open("/workers", "1,000 workers accept")
             wait_for_replies(page)
             self.check_rates(cluster, large, page, 60 if OPTIONS.all else 4)
-            print("zkq-web: %d MB" % (peak_memory(cluster.web) / 10**6))
-            if not OPTIONS.wrap:
-                self.assertLessEqual(peak_memory(cluster.web), SERVER_BYTES)
+            stories.report_figure("zkq-web's memory", peak_memory(cluster.web) / 1e6, "MB", SERVER_MB, is_limit=True)
 
     def check_rates(self, cluster, large, page, seconds):
         """Workers report faster than the console may read. A busy machine can only lower the measured rates."""

@@ -89,6 +89,7 @@ def generate_form(generator):
 class Submit(unittest.TestCase):
     maxDiff = None
 
+    @stories.seeded
     def test_form(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             self.check_submission(cluster, page)
@@ -172,9 +173,7 @@ class Submit(unittest.TestCase):
 
     def check_equivalent_line(self, cluster, page):
         """A shell that reads the displayed line submits the same definition as the form."""
-        seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if OPTIONS.all else 1))
-        generator = random.Random(seed)
-        print("seed", seed)
+        generator = random.Random(stories.seed())
         for queue in "default", "sales":
             zkq(cluster, "queue", "pause", queue)
         forms = [generate_form(generator) for _ in range(int(os.environ.get("ZKQ_TEST_CASES", 30)))]

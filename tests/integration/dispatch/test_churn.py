@@ -109,12 +109,12 @@ class Fleet:
 @stories.slow
 class Churn(unittest.TestCase):
     @stories.alone
+    @stories.seeded
     def test_kills_and_drains(self):
         workers, count, limited = (50, 20000, 1000) if stories.OPTIONS.all else (10, 2000, 200)
         workers = int(os.environ.get("ZKQ_MANY_WORKERS", workers))
-        seed = int(os.environ.get("ZKQ_SEED", time.time_ns() % 100000 if stories.OPTIONS.all else 1))
-        print("  ZKQ_SEED=%d, %d workers, %d tasks" % (seed, workers, count))
-        rng = random.Random(seed)
+        print("  %d workers, %d tasks" % (workers, count))
+        rng = random.Random(stories.seed())
         with Cluster(session_s=6, lost_after_s=12, own_server=True) as cluster:
             cluster.dispatcher("d1")
             cluster.dispatcher("d2")

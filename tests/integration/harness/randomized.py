@@ -9,7 +9,6 @@ import collections
 import os
 import pathlib
 import pprint
-import random
 import shutil
 import subprocess
 import tempfile
@@ -26,13 +25,17 @@ try:
 except ImportError:
     hypothesis = strategies = None
 
-FIXED_SEED = 1
 DEADLINE_S = 120
 # A failed test shrinks its case for at most this long, which leaves time to report it before the runner's timeout.
 SHRINK_S = 120
 
-# The short tier imports every module without having Hypothesis, so a module must not use it when it is imported.
-needs_hypothesis = unittest.skipUnless(hypothesis, "Hypothesis is missing (apt-get install python3-hypothesis)")
+
+def needs_hypothesis(test):
+    """Decorator for a test or a class that calls check().
+
+    The short tier imports every module without having Hypothesis, so a module must not use it when it is imported."""
+    skip = unittest.skipUnless(hypothesis, "Hypothesis is missing (apt-get install python3-hypothesis)")
+    return stories.seeded(skip(test))
 
 
 class Wrong(AssertionError):
@@ -149,14 +152,13 @@ class Search:
 def check(cluster, strategy, run_case, cases, all_cases, refused_max=1):
     """Calls run_case(trial, case) for cases that the strategy generates, and fails if it raises Wrong.
 
-    A case must be plain data: its repr() identifies it. The test runs "cases" of them with a fixed seed, or "all_cases"
-    with a fresh seed if stories.OPTIONS.all is true. It also fails if the share of refused cases exceeds refused_max,
-    because a refused case shows little, and because a reference must not come to excuse ordinary work."""
-    seed = int(os.environ.get("ZKQ_TEST_SEED") or (random.getrandbits(32) if stories.OPTIONS.all else FIXED_SEED))
+    A case must be plain data: its repr() identifies it. The test runs "cases" of them, or "all_cases" if
+    stories.OPTIONS.all is true. It also fails if the share of refused cases exceeds refused_max, because a refused case
+    shows little, and because a reference must not come to excuse ordinary work."""
+    seed = stories.seed()
     count = int(os.environ.get("ZKQ_TEST_CASES") or (all_cases if stories.OPTIONS.all else cases))
     search = Search(cluster, run_case, keep_going=os.environ.get("ZKQ_TEST_KEEP_GOING") == "1")
     variables = "ZKQ_TEST_SEED=%d ZKQ_TEST_CASES=%d" % (seed, count)
-    print(variables, flush=True)
     hypothesis.configuration.set_hypothesis_home_dir(tempfile.mkdtemp(dir=cluster.folder))
 
     @hypothesis.seed(seed)

@@ -710,10 +710,11 @@ class Ledger:
             return []
 
 
-def report_figure(what, value, unit, most):
-    """Reports a figure that depends on the speed of the machine, and its target. This never fails a test.
+def report_figure(what, value, unit, most, is_limit=False):
+    """Reports a figure that depends on the machine, and its target. This never fails a test.
 
-    "tests/bench/run --only=timings" runs the tests that are marked @timed, and replaces this function to list them."""
+    "tests/bench/run --only=timings" runs the tests that are marked @timed, and replaces this function to list them. It
+    fails if a figure with is_limit exceeds its target."""
     print("  %s: %.3g %s (target: at most %g)" % (what, value, unit, most))
 
 
@@ -729,6 +730,19 @@ def timed(test):
     """Decorator for a test that calls report_figure(): the benchmarks run it too."""
     test.is_timed = True
     return test
+
+
+def seeded(test):
+    """Decorator for a test or a class that calls seed(): it also belongs to the set "seeded"."""
+    test.is_seeded = True
+    return test
+
+
+def seed():
+    """Prints and returns the seed of a randomized test. "sh tests/run search" sets ZKQ_TEST_SEED to a fresh one."""
+    number = int(os.environ.get("ZKQ_TEST_SEED") or 1)
+    print("ZKQ_TEST_SEED=%d" % number, flush=True)
+    return number
 
 
 def short(test):

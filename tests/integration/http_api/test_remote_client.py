@@ -741,11 +741,12 @@ class Outages(Case):
             )
             self.assertEqual(len(self.list_tasks("-n", name)), 1)
 
+    @stories.seeded
     def test_connection_breaks_at_any_byte(self):
         """The reference is a run without a fault. The commands must run once, with the same output and files."""
         self.serve()
         self.cluster.store()
-        seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if stories.OPTIONS.all else 1))
+        seed = stories.seed()
         generator, folder, forwarder = random.Random(seed), self.cluster.folder + "/case", self.zkq.forwarder
         data = "".join("%x\n" % generator.getrandbits(64) for _ in range(20000))
         commands = (

@@ -133,6 +133,7 @@ class Keys(unittest.TestCase):
             self.assertEqual((cluster.record(ROOT)["later"], cluster.record(ROOT)["keys"]["later"]), ([1], [1]))
 
     @stories.short
+    @stories.seeded
     def test_open_tree_closes_under_load(self):
         with self.begin(1) as cluster:
             cluster.dispatcher("d1")
@@ -162,6 +163,7 @@ class Keys(unittest.TestCase):
                 for _ in range(20):
                     cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"]}', sequence=True)
                 # Broken off anywhere, while another dispatcher comes to lead, it goes on.
+                moments = random.Random(stories.seed())
                 for i, delay in enumerate((0.01, 0.03, 0.06, 0.09)):
                     sweep = subprocess.Popen(
                         cluster.program("zkq") + ["admin", "secure"],
@@ -169,7 +171,7 @@ class Keys(unittest.TestCase):
                         stdout=subprocess.DEVNULL,
                         stderr=subprocess.DEVNULL,
                     )
-                    time.sleep(random.uniform(0, 0.1) if stories.OPTIONS.all else delay)  # any moment is valid
+                    time.sleep(moments.uniform(0, 0.1) if stories.OPTIONS.all else delay)  # any moment is valid
                     sweep.kill()
                     sweep.wait()
                     if i == 2:

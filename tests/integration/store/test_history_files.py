@@ -193,11 +193,10 @@ class Planted(Case):
     def list_marked(self):
         return {name.rpartition("/")[2] for name in self.list_objects("unused")}
 
+    @stories.seeded
     def test_generated_tasks(self):
-        seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if stories.OPTIONS.all else 1))
-        print("ZKQ_TEST_SEED=%d" % seed)
         count = 200 if stories.OPTIONS.all and not backends.BUCKET else 40
-        everything = generate_tasks(random.Random(seed), count)
+        everything = generate_tasks(random.Random(stories.seed()), count)
         self.plant(everything)
         tasks = [task for task in everything if task.files]
         pieces = {self.name_piece(task) for task in tasks if task.keeps_files()}

@@ -239,6 +239,7 @@ class Input(unittest.TestCase):
         )
         self.assertEqual([os.path.getsize(self.client.path(name)) for name in ("edited", "changed")], [5, 8 * MIB + 2])
 
+    @stories.timed
     def test_archive_over_http(self):
         web = Web(self.cluster, "--allow-actions")
         before = web.peak_memory_kb()
@@ -254,8 +255,7 @@ class Input(unittest.TestCase):
             os.utime(self.client.path("src/data"), (1, 1))
             web.submit(pack(*options), query, 200, Idempotency_Key=key)
             self.take_uploaded()
-        if not web.is_sanitized():
-            self.assertLess(web.peak_memory_kb() - before, 100000)
+        stories.report_figure("growth of zkq-web", (web.peak_memory_kb() - before) / 1000, "MB", 100, is_limit=True)
         text = self.random.randbytes(100000).hex()
         task = {"script": "#!/bin/sh\ncat a - | wc -c", "files": {"a": text}, "stdin": text}
         web.submit(task, "?dry_run=1", 200)

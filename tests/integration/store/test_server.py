@@ -190,6 +190,7 @@ class Server(unittest.TestCase):
                     connection.recv(sent)
             cluster.wait(lambda: client.put(LARGE) == 200, 60, "an upload succeeds")
 
+    @stories.timed
     def test_many_clients_share_bounded_memory(self):
         with started() as (cluster, store, client):
 
@@ -199,7 +200,7 @@ class Server(unittest.TestCase):
             before = peak_memory(store)
             with concurrent.futures.ThreadPoolExecutor(30) as pool:
                 list(pool.map(transfer, range(30)))
-            self.assertLess(peak_memory(store) - before, 100e6)
+            stories.report_figure("growth of the store", (peak_memory(store) - before) / 1e6, "MB", 100, is_limit=True)
             # Stalled uploads delay neither another queue nor small files.
             cluster.zkq("queue", "create", "other")
             other = Client(cluster, store, queue="other")
