@@ -21,10 +21,12 @@ test-programs: all-am $(check_LIBRARIES) $(check_PROGRAMS)
 SHORT_EXECUTABLES = $(UNIT_TESTS) $(LIBRARY_TESTS) %D%/cli/zkq_inject
 SHORT_TESTS = %D%/cli/commands $(UNIT_TESTS) $(LIBRARY_TESTS)
 
+TESTS += %D%/run-selftest
 EXTRA_DIST += \
 	%D%/README \
 	%D%/lsan.supp \
 	%D%/run \
+	%D%/run-selftest \
 	%D%/tsan.supp \
 	%D%/valgrind.supp
 

@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 jobs:
-  # Each stage of "sh tests/run --all" gets a job, except for bench, which needs an idle machine.
+  # Each stage of the gate and of the search gets a job. The benchmarks need an idle machine, and do not run here.
   list:
     runs-on: ubuntu-latest
     outputs:
@@ -19,7 +19,7 @@ jobs:
       - name: List the stages
         id: list
         run: |
-          stages=$(sh tests/run --list | sed -n 's/^also with --all: //p' | jq -Rc '["full"] + split(" ") - ["bench"]')
+          stages=$(sh tests/run --list | sed -n -E 's/^(--all|search): //p' | jq -Rsc '[scan("\\S+")]')
           echo "stages=${stages:?}" >> "$GITHUB_OUTPUT"
 
   stage:
@@ -43,7 +43,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          # The stages mixed-versions and packages build earlier releases from the history.
+          # The stages mixed-versions and packages build the previous release from the history.
           fetch-depth: 0
       # tests/run installs the Debian packages, and uses micromamba for the programs that Debian lacks.
       - uses: mamba-org/setup-micromamba@v2
@@ -52,7 +52,7 @@ jobs:
       - name: Run the stage
         env:
           STAGE: ${{ matrix.stage }}
-        run: sh tests/run --no-skipped-stages "$STAGE"
+        run: sh tests/run "$STAGE"
       - name: Keep the logs and any new regression seeds
         if: failure()
         uses: actions/upload-artifact@v4
