@@ -221,6 +221,10 @@ EXTRA_DIST += \
 	%D%/store/test_return.py \
 	%D%/store/test_server.py \
 	%D%/store/test_worker.py \
+	%D%/stored/__init__.py \
+	%D%/stored/fixtures \
+	%D%/stored/make-fixture \
+	%D%/stored/test_releases.py \
 	%D%/tasks/__init__.py \
 	%D%/tasks/test_cancel.py \
 	%D%/tasks/test_corrections.py \
