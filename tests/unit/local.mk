@@ -60,6 +60,7 @@ UNIT_TESTS = \
 	%D%/test_sandbox \
 	%D%/test_schedule_run \
 	%D%/test_secrets \
+	%D%/test_self_service \
 	%D%/test_session \
 	%D%/test_share \
 	%D%/test_spawn \
@@ -99,6 +100,8 @@ EXTRA_DIST += %D%/support.h
 	src/core/placement/share.c
 %C%_test_round_CFLAGS = $(AM_CFLAGS) -finstrument-functions
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
+%C%_test_self_service_SOURCES = %D%/test_self_service.c src/web/exchange.c src/web/own_runs.c src/web/start.c \
+	src/web/withdraw.c
 %C%_test_share_SOURCES = %D%/test_share.c tests/bench/engine.c tests/bench/engine.h
 %C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/layout.c src/web/watch.c
 
@@ -121,6 +124,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_log_cleanup_LDFLAGS = -Wl,--wrap=fdopendir
 %C%_test_log_server_LDFLAGS = -Wl,--wrap=__pread_chk,--wrap=inotify_add_watch \
 	-Wl,--wrap=inotify_init1,--wrap=openat,--wrap=pread
+%C%_test_self_service_LDFLAGS = -Wl,--wrap=clock_wall_ms,--wrap=zkq_call_set_by
 %C%_test_spawn_LDFLAGS = -Wl,--wrap=chdir,--wrap=clone,--wrap=dup2 \
 	-Wl,--wrap=execve,--wrap=fcntl,--wrap=memfd_create,--wrap=open,--wrap=prctl,--wrap=setrlimit \
 	-Wl,--wrap=setsid,--wrap=syscall,--wrap=write

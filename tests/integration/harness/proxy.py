@@ -8,11 +8,14 @@
     forwarder.delay(seconds, way)               delays all data
     forwarder.swallow_after(count, way)         forwards count more bytes, then acts like swallow()
     forwarder.reset_after(count, way)           forwards count more bytes over all connections, then resets once
+    forwarder.hold(condition, action)           holds back the first request for which condition(data) is true, while
+                                                action() runs; returns a future of its result
     forwarder.forward()                         ends the fault, and resets connections that have lost data
 
 The direction "way" is UP (from the client), DOWN (the replies) or BOTH. One thread serves all forwarders of a process.
 """
 import collections
+import concurrent.futures
 import errno
 import select
 import socket
@@ -240,6 +243,7 @@ class Forwarder:
         self.delays = {UP: 0.0, DOWN: 0.0}
         self.left = {UP: None, DOWN: None}  # bytes that still pass; then as then says
         self.then = {UP: None, DOWN: None}
+        self.pending_hold = None
 
     @staticmethod
     def _ways(way):
@@ -284,6 +288,23 @@ class Forwarder:
             for one in self._ways(way):
                 self.left[one], self.then[one] = count, CUT
 
+    def hold(self, condition, action):
+        """Both functions run on the thread of the loop, so they must not depend on any forwarder."""
+        future = concurrent.futures.Future()
+        with self.loop.lock:
+            self.pending_hold = condition, action, future
+        return future
+
+    def _check_hold(self, data):
+        condition, action, future = self.pending_hold
+        try:
+            if condition(data):
+                future.set_result(action())
+        except Exception as error:  # the test gets it from the future
+            future.set_exception(error)
+        if future.done():
+            self.pending_hold = None
+
     def drop_replies_after(self, count):
         self.reset_after(count, DOWN)
 
@@ -302,6 +323,8 @@ class Forwarder:
                 data = data.replace(old, new)
             if not self.restores and len(data) >= SESSION.stop:
                 data = data[: SESSION.start] + NO_SESSION + data[SESSION.stop :]
+        if self.pending_hold and way == UP:
+            self._check_hold(data)
         if self.swallowing[way]:
             self.swallowed += len(data)
             pair.spoilt = True

@@ -10,7 +10,7 @@ import signal
 import socket
 import threading
 
-from harness import SOURCE, historyfiles, stories
+from harness import SOURCE, historyfiles, proxy, stories
 from harness.selfservice import DEADLINE_S, SelfServiceCase, job_path
 from harness.stories import schema
 from harness.usersfile import proof
@@ -369,6 +369,37 @@ class Withdrawal(SelfServiceCase):
                 self.assertIn((outcomes[-1][1], state, bool(attempts)), expected, job)
             print("  outcomes: %s" % outcomes)
 
+    def test_team_ends_the_delay(self):
+        """The team removes the delay that zkq-web has just set, before zkq-web reads the run for the last time."""
+        with self.serve_jobs() as cluster, proxy.Forwarder(cluster.ensemble.address) as forwarder:
+            self.store(s_task={"shell": self.await_file("go"), "overlap": "allow"})
+            self.web.terminate()
+            self.web = self.start_web("--zk=" + forwarder.endpoint + cluster.ensemble.chroot)
+            self.zkq("render", "queue", "pause", "render")
+            waiting, started = (self.start_job("anna", "s-task") for _ in range(2))
+
+            self.assertEqual(self.withdraw_without_delay(forwarder, waiting, starts=False), (503, "Overloaded"))
+            self.assertEqual(self.withdraw_without_delay(forwarder, started, starts=True), (409, "NotWaiting"))
+            self.create_file("go")
+            self.assertEqual([cluster.result(run, DEADLINE_S)["state"] for run in (waiting, started)], ["done"] * 2)
+
+    def withdraw_without_delay(self, forwarder, run, starts):
+        earlier_lines = len(self.audit())
+
+        def is_delayed(_):
+            return any(line["method"] == "task.update" and "outcome" in line for line in self.audit()[earlier_lines:])
+
+        def end_delay():
+            self.zkq("render", "update", "--start-at=now", run)
+            if starts:
+                self.zkq("render", "queue", "resume", "render")
+                self.cluster.wait(lambda: self.cluster.state(run) == "claimed", DEADLINE_S, "the run starts")
+
+        interference = forwarder.hold(is_delayed, end_delay)
+        response = self.withdraw("s-task", run, None)
+        interference.result(DEADLINE_S)
+        return response.status, response.json.get("error", {}).get("code")
+
 
 @stories.direct
 @stories.sanitized
@@ -464,7 +495,10 @@ class Attacks(SelfServiceCase):
         self.refuse("anna", path + "?name=private", {"env": ORDER})
 
     def check_jobs(self):
-        self.store(refund2={"command": "true"})
+        longest = "s-" + "x" * 62
+        self.store(refund2={"command": "true"}, **{longest: {"command": "true"}})
+        self.ask("anna", job_path(longest))
+        self.ask("anna", job_path(longest + "x"), status=404)
         for job in (
             "private",
             "s-timed",
