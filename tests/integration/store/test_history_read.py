@@ -12,7 +12,7 @@ import sys
 import unittest
 import unittest.mock
 
-from harness import historyfiles, libclient, manpages, plantedhistory, storeclient, userdir
+from harness import historyfiles, libclient, manpages, plantedhistory, proxy, storeclient, userdir
 from harness.httpclient import Events, Web
 from harness.plantedhistory import make_line
 from harness.stories import Cluster, schema
@@ -335,6 +335,28 @@ class PlantedRecords(Case):
         self.store.terminate()
         self.zkq("cancel", live)
         events.until(lambda: list_states() == ["done", "cancelled"])
+
+    def test_file_expires_during_a_search(self):
+        """The client reads ZooKeeper between the listing and the downloads, so the proxy can stop it there."""
+        tasks = {day: "default.900.%012d" % day for day in range(4, 0, -1)}
+        for day, task in tasks.items():
+            filler = os.urandom(600000 * (day == 3)).hex()  # that file needs two downloads
+            self.plant("900/2026-03-0%d.0" % day, make_line(task, "2026-03-0%d" % day, unknown=filler))
+        store = storeclient.Client(self.cluster, self.store)
+
+        def has_listed(data):
+            return b"/default/done" in data and store.metric('zkq_store_transferred_bytes_total{direction="sent"}') > 0
+
+        def expire():
+            for day in 3, 1:
+                self.cluster.objects.remove(self.name_file("900/2026-03-0%d.0.jsonl.gz" % day))
+
+        with proxy.Forwarder(self.cluster.ensemble.address) as forwarder:
+            expiry = forwarder.hold(has_listed, expire)
+            self.assertEqual(
+                self.list_ids("--zk=" + forwarder.endpoint + self.cluster.ensemble.chroot), [tasks[4], tasks[2]]
+            )
+            expiry.result(DEADLINE_S)
 
     def test_large_and_damaged_files(self):
         # This file needs several downloads, and has more text than a lookup keeps of a segment.
