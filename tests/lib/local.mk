@@ -22,6 +22,7 @@ LIBRARY_TESTS = \
 	%D%/test_retry \
 	%D%/test_schedule \
 	%D%/test_spec \
+	%D%/test_store_history \
 	%D%/test_submit \
 	%D%/test_typed \
 	%D%/test_usage \
@@ -48,6 +49,11 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_store_history_SOURCES = %D%/test_store_history.c %D%/store.c %D%/store.h src/store/archiver.c \
+	src/store/backend.c src/store/cleanup.c src/store/handshake.c src/store/history_compare.c \
+	src/store/history_expiry.c src/store/history_load.c src/store/history_references.c src/store/history_writer.c \
+	src/store/inventory.c src/store/references.c src/store/sweep.c
+%C%_test_store_history_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_usage_LDADD = %D%/libfixture.a $(LDADD)
