@@ -75,6 +75,7 @@ struct itask {
 	bool client_clock;            /* its submitter has recorded a time, on a clock that may be behind */
 	bool claimed_now;             /* in this transaction */
 	bool held;                    /* c.<token>.hold is there */
+	bool edited_by_hand;          /* see invariant_edit_by_hand() */
 	char on[WORKER_NAME_MAX + 1]; /* of its condition; "" = it has none */
 	bool drains;
 	char turn[SCHEDULE_NAME_MAX + 1]; /* the schedule whose run it retries, and since when */
@@ -1589,6 +1590,9 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		task = task_find(invariant, node.queue, node.seg, node.task.token);
 		if (task)
 			look_at_retry(invariant, task, change);
+		/* Only an operator changes the record on its own; a daemon changes the claim with it. */
+		if (task && task->edited_by_hand && txn->change_count == 1)
+			break;
 		if (task && delete)
 			task->tries = (struct tries){ 0 };
 		else if (task)
@@ -1635,14 +1639,16 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 	case NODE_INBOX_TASK:
 		if (create)
 			note_inbox_entry(invariant, node.text, txn->time_ms);
-		*inbox_gone += delete &&!queue_says(invariant, node.queue, "\"deleted\":true");
+		/* A client may delete its own entry. */
+		if (invariant->from_dispatcher && !queue_says(invariant, node.queue, "\"deleted\":true"))
+			*inbox_gone += delete;
 		if (delete &&change->version > 0)
 			spoilt_gone(invariant, change, txn);
 		break;
 	case NODE_MOVED_TASK:
 		if (!delete &&change->blob)
 			note_move(invariant, node.text, change->blob);
-		*inbox_kept += create;
+		*inbox_kept += !delete; /* an entry whose name was used before replaces the record */
 		invariant->counts.moved += create;
 		break;
 	default:
@@ -1699,7 +1705,7 @@ look_at_task(struct invariant *invariant, struct itask *task, const struct txn *
 	if (task->unreleased_now && task->in_tasks && (task->held || wants_hold(invariant, task)) && !still_asked &&
 	    task->lost_hold_zxid < task->asked_zxid)
 		invariant_break(invariant, "the request to release %s is dropped, and it is held", task->key);
-	if (task->held && task->claims > 0)
+	if (task->held && task->claims > 0 && (!task->edited_by_hand || task->claimed_now))
 		invariant_break(invariant, "task %s is held, and it has a claim", task->key);
 	if (task->claims < 0)
 		invariant_break(invariant, "task %s has lost a claim that it never had", task->key);
@@ -2289,6 +2295,16 @@ invariant_by_hand(struct invariant *invariant, uint64_t serial, char *path, size
 	struct node node = node_task(task->queue, task->seg, &task->name);
 	task->by_hand = true;
 	return path_write(invariant->root, &node, false, path, size) > 0;
+}
+
+void
+invariant_edit_by_hand(struct invariant *invariant, uint64_t serial)
+{
+	struct itask *task;
+
+	HASH_FIND(hh_serial, invariant->by_serial, &serial, sizeof serial, task);
+	if (task)
+		task->edited_by_hand = true;
 }
 
 bool

@@ -81,6 +81,11 @@ bool invariant_accepted(const struct invariant *invariant, uint64_t serial, char
  * it does not wait or run.
  */
 bool invariant_by_hand(struct invariant *invariant, uint64_t serial, char *path, size_t size);
+/*
+ * An operator is going to create the task's hold, or to create or delete its retry record, with zkCli. Its present
+ * claim may stay beside the hold. The daemons' next retry record must still continue their previous one.
+ */
+void invariant_edit_by_hand(struct invariant *invariant, uint64_t serial);
 /* Id of a task whose result has once been there. */
 bool invariant_has_result(const struct invariant *invariant, const char *queue, uint32_t seg, const char *token);
 /* ... and says that the task was cancelled. */

@@ -10,6 +10,7 @@
 Suite *story_faults(void);
 Suite *story_others(void);
 Suite *story_races(void);
+Suite *story_refused(void);
 Suite *story_pause(void);
 Suite *story_submit(void);
 Suite *story_health(void);
@@ -60,6 +61,7 @@ main(void)
 
 	srunner_add_suite(runner, story_others());
 	srunner_add_suite(runner, story_races());
+	srunner_add_suite(runner, story_refused());
 	srunner_add_suite(runner, story_pause());
 	srunner_add_suite(runner, story_submit());
 	srunner_add_suite(runner, story_health());
