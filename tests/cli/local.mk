@@ -1,7 +1,7 @@
 # Command line tests that need no ZooKeeper server.
-TESTS += %D%/commands %D%/completion %D%/confinement %D%/jobs %D%/pipelines %D%/results %D%/scripts \
-	%D%/slurm %D%/web.py
-EXTRA_DIST += %D%/cases.py %D%/commands %D%/completion %D%/confinement %D%/jobs %D%/pipelines \
+TESTS += %D%/commands %D%/completion %D%/confinement %D%/jobs %D%/older-web %D%/pipelines %D%/results \
+	%D%/scripts %D%/slurm %D%/web.py
+EXTRA_DIST += %D%/cases.py %D%/commands %D%/completion %D%/confinement %D%/jobs %D%/older-web %D%/pipelines \
 	%D%/results %D%/schema.py %D%/scripts %D%/shells.py %D%/slurm %D%/web.py
 
 # The zkq command with injectable library failures.
