@@ -132,10 +132,14 @@ class Opening:
         self.zkq("retry", "--follow", self.ids["array"])
         self.assertEqual([self.user.read("member%d" % number) for number in (1, 2, 3)], ["old\n", "new\n", "old\n"])
 
-        # The stored digests must show that the definition and the files of the finished members are unchanged.
+        # A job that has succeeded no longer has its stages, so only the stored digests show that they are unchanged.
+        retry = self.zkq("retry", "--reread", "--from=last", "--wait", self.ids["done_pipeline"]).stdout.strip()
+        self.zkq("get", "--directory=again", retry + "/last")
+        self.assertEqual(self.user.read("again/report"), "first old text\nA old\nB old\nlast new\n")
+
         self.user.write("parts/b", "corrected")
         self.zkq("retry", "--reread", "--follow", self.ids["pipeline"])
-        self.assertEqual(self.user.read("report"), "first old text\nA old\ncorrected new\n")
+        self.assertEqual(self.user.read("report"), "first old text\nA old\ncorrected new\nlast new\n")
 
     def check_schedules(self):
         def read_often():
