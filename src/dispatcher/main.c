@@ -31,6 +31,7 @@
 #include "daemon/service_manager.h"
 #include "daemon/web.h"
 #include "dispatcher/parent.h"
+#include "dispatcher/pins.h"
 #include "dispatcher/report.h"
 #include "io/listener.h"
 #include "io/loop.h"
@@ -164,6 +165,7 @@ static struct options command = {
 struct daemon {
 	struct driver driver;
 	struct dispatcher *dispatcher;
+	struct pins *pins;
 	struct http_process *http_process; /* NULL if HTTP is not served */
 	int argc;                          /* the command line, for the HTTP process */
 	char **argv;
@@ -237,6 +239,15 @@ on_link(void *context, const struct core_event *event)
 }
 
 static void
+on_keys(void *context, const struct keys *keys)
+{
+	struct daemon *daemon = context;
+
+	(void)keys;
+	pins_drive(daemon->pins, dispatcher_role(daemon->dispatcher) == ROLE_LEADER);
+}
+
+static void
 on_stop_signal(void *context)
 {
 	struct daemon *daemon = context;
@@ -252,15 +263,13 @@ on_stop_signal(void *context)
 static void
 apply_keys(struct daemon *daemon)
 {
-	struct dispatcher_view view;
 	char marks[KEY_FINGERPRINTS_MAX];
 
 	if (!driver_set_keys(&daemon->driver, daemon_options.credential.keys, marks))
 		return;
 	log_info("dispatcher: now using the access keys %s", marks[0] ? marks : "(none)");
 	dispatcher_set_keys(daemon->dispatcher, marks);
-	dispatcher_view(daemon->dispatcher, &view);
-	if (view.role != ROLE_LEADER)
+	if (dispatcher_role(daemon->dispatcher) != ROLE_LEADER)
 		link_new_session(daemon->driver.link);
 	driver_step(&daemon->driver, &(struct core_event){ .kind = EV_TICK });
 }
@@ -357,12 +366,14 @@ open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener
 		.step = step_dispatcher,
 		.execute_effect = execute_effect,
 		.on_link = on_link,
+		.on_keys = on_keys,
 	};
 	struct event_base *base = loop_new();
 
 	daemon->dispatcher = dispatcher_new(conf);
 	if (!base || !driver_open(&daemon->driver, base, &driver) || !open_http_process(daemon, listener))
 		return false;
+	daemon->pins = pins_new(&daemon->driver);
 	service_manager_begin(base);
 	return loop_signal(base, SIGTERM, on_stop_signal, daemon) == 0 &&
 	    loop_signal(base, SIGINT, on_stop_signal, daemon) == 0 &&
@@ -385,6 +396,7 @@ dispatcher_run(struct daemon *daemon, const struct dispatcher_conf *conf, int li
 	int code = driver_run(&daemon->driver);
 	http_process_free(daemon->http_process);
 	driver_close(&daemon->driver);
+	pins_free(daemon->pins);
 	dispatcher_free(daemon->dispatcher);
 	loop_free(daemon->driver.base);
 	return code;

@@ -15,7 +15,6 @@
 #include "codec/path.h"
 
 #define FINGERPRINT_CHARS 8 /* characters of the hash that appear in a fingerprint */
-#define PERM_ALL (PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
 /* ---- the table of rights ---- */
 

@@ -37,6 +37,7 @@ struct keys {
 	struct arena arena;
 };
 
+#define PERM_ALL (PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 /* The end of the id of a placeholder; see acl_is_placeholder(). */
 #define PLACEHOLDER_HASH ":removed"
 /* All access keys, the seals of the admin keys (trust.h), and one entry for world read access. */

@@ -8,6 +8,8 @@ libzk_a_SOURCES = \
 	%D%/link.c %D%/link.h \
 	%D%/mailbox.c %D%/mailbox.h \
 	%D%/outage.c %D%/outage.h \
+	%D%/pin_set.c %D%/pin_set.h \
+	%D%/pin_update.c %D%/pin_update.h \
 	%D%/request.c %D%/request.h \
 	%D%/resolve.c %D%/resolve.h \
 	%D%/session.c %D%/session.h \

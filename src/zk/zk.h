@@ -127,7 +127,7 @@ void zk_dispatch(struct zk *zk);
  * never from zk_send() itself.
  */
 void zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw);
-/* Returns whether the session has a connection. Only tests ask; the programs follow the events of the session. */
+/* Returns whether the session has a connection. */
 bool zk_connected(const struct zk *zk);
 /* Writes the local address of the connection, such as "10.0.0.7" or "fd00::7". Returns false if not connected. */
 bool zk_local_address(const struct zk *zk, char *buffer, size_t size);

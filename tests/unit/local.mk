@@ -43,6 +43,7 @@ UNIT_TESTS = \
 	%D%/test_patch \
 	%D%/test_path \
 	%D%/test_pattern \
+	%D%/test_pins \
 	%D%/test_place \
 	%D%/test_plan \
 	%D%/test_policy \

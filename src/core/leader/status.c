@@ -14,8 +14,8 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-static enum dispatcher_role
-role_of(const struct dispatcher *d)
+enum dispatcher_role
+dispatcher_role(const struct dispatcher *d)
 {
 	if (d->candidacy == CANDIDACY_LEADING)
 		return tree_is_reading(d->tree) ? ROLE_TAKING_OVER : ROLE_LEADER;
@@ -56,7 +56,7 @@ void
 dispatcher_view(const struct dispatcher *d, struct dispatcher_view *view)
 {
 	memset(view, 0, sizeof *view);
-	view->role = role_of(d);
+	view->role = dispatcher_role(d);
 	view->has_leader = d->candidacy == CANDIDACY_LEADING || d->candidacy == CANDIDACY_STANDBY;
 	view->epoch = d->rules.fence.number;
 	view->waiting = d->tree->waiting + d->tree->bound;
@@ -152,7 +152,7 @@ dispatcher_problems(const struct dispatcher *d, int64_t now_ms, struct arena *ar
 {
 	struct problem_list list = { arena, clock_for_deadlines(d->tree) + now_ms - d->tree->now_ms, NULL };
 
-	if (role_of(d) != ROLE_LEADER)
+	if (dispatcher_role(d) != ROLE_LEADER)
 		return NULL;
 	diagnose_daemons(&list, d->tree);
 	if (d->rules.repair_tree.store_down)

@@ -19,6 +19,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/schedule/record.h"
+#include "zk/pin_set.h"
 
 #define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
 #define PROGRESS_MS 100
@@ -313,6 +314,8 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	struct sealed_acl acl;
 	struct node node;
 
+	if (strcmp(path + strlen(sweep->handle->root), "/" PIN_GRANDPARENT) == 0)
+		return; /* see key_pins.h */
 	sweep->znodes++;
 	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_FOREIGN) {
 		sweep->foreign_znodes++;

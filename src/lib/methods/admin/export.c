@@ -4,11 +4,14 @@
  */
 #include "config.h"
 
+#include <string.h>
+
 #include "codec/dump.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/single.h"
 #include "lib/methods/admin/tree.h"
+#include "zk/pin_set.h"
 
 /* The line is passed as text, because an import identifies its file by a hash of the exact bytes. */
 static void
@@ -34,6 +37,22 @@ is_omitted(const struct tree_node *node)
 	return node->denied || (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind));
 }
 
+/* ACL pins depend on the keys of the tree, and their names are secret. Their grandparent may have other contents. */
+static bool
+is_only_for_pins(const struct tree *tree, const struct tree_node *node)
+{
+	const char *path = tree_below(tree, node);
+
+	if (strcmp(path, PIN_GRANDPARENT) != 0)
+		return pin_set_owns_path(path);
+	if (node->len || node->stat.children != 1)
+		return false;
+	for (int i = 0; i < tree->count; i++)
+		if (strcmp(tree_below(tree, &tree->list[i]), PIN_PARENT) == 0)
+			return true;
+	return false;
+}
+
 static int
 emit_tree(struct zkq_call *call, const struct tree *tree)
 {
@@ -57,6 +76,8 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 		if (call->cancelled)
 			return ZKQ_ECANCELLED;
 		if (node->forged) /* an import would believe it, and the export is complete without it */
+			continue;
+		if (is_only_for_pins(tree, node))
 			continue;
 		if (is_omitted(node)) {
 			omitted++;

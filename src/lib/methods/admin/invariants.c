@@ -253,6 +253,7 @@ check_all(struct inspection *state)
 	refs_sort(&state->refs);
 
 	check_dirs(state);
+	inspect_pins(state);
 	for (int i = 0; i < tree->count; i++)
 		if (!tree->list[i].known || !is_of_deleted_queue(state, &tree->list[i].node))
 			inspect_znode(state, &tree->list[i]);

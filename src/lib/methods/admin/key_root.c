@@ -19,6 +19,7 @@
 #include "core/util/rng.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
+#include "lib/methods/admin/key_pins.h"
 #include "lib/methods/cluster/queue.h"
 
 static int
@@ -79,6 +80,26 @@ key_root_count_common(const struct keys *keys, const struct keys *others)
 	return count;
 }
 
+static bool
+are_same_keys(const struct keys *a, const struct keys *b)
+{
+	return a->count == b->count && key_root_count_common(a, b) == a->count;
+}
+
+/* Like apply_change(). If that changes the keys, also pins their ACLs, before any program can create znodes with them. */
+static int
+prepare_change(struct sweep *sweep, struct rec_root *root)
+{
+	struct keys listed = { 0 };
+
+	acl_load_keys(&listed, root, "");
+	int error = apply_change(sweep, root, &sweep->reply.stat);
+	if (error == ZKQ_OK && !are_same_keys(&listed, &sweep->keys))
+		error = key_pins_update(sweep, PINS_ADD);
+	acl_free_keys(&listed);
+	return error;
+}
+
 int
 key_root_write(struct sweep *sweep, bool closing)
 {
@@ -90,7 +111,7 @@ key_root_write(struct sweep *sweep, bool closing)
 		int error = key_root_read(sweep, &record);
 
 		if (error == ZKQ_OK)
-			error = apply_change(sweep, &record.root, &sweep->reply.stat);
+			error = prepare_change(sweep, &record.root);
 		if (error != ZKQ_OK)
 			return error;
 		record.root.closing = closing;
@@ -105,12 +126,6 @@ key_root_write(struct sweep *sweep, bool closing)
 			return error_of_rc(sweep->reply.rc);
 	}
 	return ZKQ_EBUSY;
-}
-
-static bool
-are_same_keys(const struct keys *a, const struct keys *b)
-{
-	return a->count == b->count && key_root_count_common(a, b) == a->count;
 }
 
 int

@@ -10,7 +10,8 @@
  * may be interrupted at any point, and resumes when it is called again. Adding, revoking or removing a limited key is
  * the same sweep, except that the root's ACL and the znodes of other queues stay as they are.
  *
- * key_root.c changes the root, acl_sweep.c the other znodes, and key_daemons.c checks that no daemon is locked out.
+ * key_root.c changes the root, key_pins.c the ACL pins, and acl_sweep.c the other znodes. key_daemons.c checks that no
+ * daemon is locked out.
  */
 #include "config.h"
 
@@ -24,6 +25,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/key_daemons.h"
+#include "lib/methods/admin/key_pins.h"
 #include "lib/methods/admin/key_root.h"
 
 int
@@ -89,6 +91,21 @@ secure_all(struct sweep *sweep)
 	}
 }
 
+/* Another administrator may change a key meanwhile, and the pins must match the keys that the root lists last. */
+static int
+prune_pins(struct sweep *sweep)
+{
+	bool keys_changed = true;
+	int error = ZKQ_OK;
+
+	for (int i = 0; error == ZKQ_OK && keys_changed && i < PASSES_MAX; i++) {
+		error = key_pins_update(sweep, PINS_EXACT);
+		if (error == ZKQ_OK)
+			error = key_root_refresh(sweep, &keys_changed);
+	}
+	return error;
+}
+
 static int
 finish_sweep(struct sweep *sweep)
 {
@@ -148,6 +165,8 @@ run_sweep(struct sweep *sweep)
 		}
 		if (error == ZKQ_OK)
 			error = drop_placeholder(sweep);
+		if (error == ZKQ_OK)
+			error = prune_pins(sweep);
 		if (error == ZKQ_OK)
 			error = finish_sweep(sweep);
 	}

@@ -31,12 +31,12 @@ struct tree {
 	struct arena arena; /* all strings */
 	struct tree_node *list; /* in the order of reading; parents before their children */
 	int count, room;
+	bool want_acl;
 	/* Only during the reading: */
 	struct zkq_call *call;
 	struct tree_node *pending; /* the znodes still to be visited */
 	int pending_count, pending_room;
 	int wave;
-	bool want_acl;
 	bool frame; /* only the frame is read; see tree_read_frame() */
 	enum rc root_rc;
 };

@@ -20,8 +20,10 @@ enum violation_code {
 	VIOLATION_INVALID_TASK,
 	VIOLATION_LIVE_AND_ENDED,
 	VIOLATION_MISSING_CLASS,
+	VIOLATION_MISSING_PIN,
 	VIOLATION_MISSING_STAMP,
 	VIOLATION_MISSING_ZNODE,
+	VIOLATION_NO_PINS,
 	VIOLATION_NOT_EPHEMERAL,
 	VIOLATION_OPEN_RECORD,
 	VIOLATION_OPEN_SEGMENT_CLOSED,
@@ -119,6 +121,9 @@ void inspect_znode(const struct inspection *state, const struct tree_node *node)
 bool inspect_claim_is_live(const struct inspection *state, const struct node *claim);
 /* Reports a claim without a task. */
 void inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text);
+
+/* inspect_pins.c: checks the ACL pins, if the tree was read with its ACLs. */
+void inspect_pins(const struct inspection *state);
 
 /* inspect_queue.c: checks the segments of a queue. tasks is the queue's znode "tasks". */
 void inspect_queue(const struct inspection *state, const struct tree_node *tasks);
