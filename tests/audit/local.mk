@@ -14,6 +14,7 @@ noinst_LIBRARIES += %D%/libaudit.a
 	%D%/checker/job.c %D%/checker/job.h \
 	%D%/checker/ledger.c %D%/checker/ledger.h \
 	%D%/checker/order.c %D%/checker/order.h \
+	%D%/checker/pins.c %D%/checker/pins.h \
 	%D%/checker/queue.c %D%/checker/queue.h \
 	%D%/checker/range.c %D%/checker/range.h \
 	%D%/checker/record.c %D%/checker/record.h \
@@ -50,5 +51,6 @@ EXTRA_DIST += \
 	%D%/job \
 	%D%/job-begun \
 	%D%/many \
+	%D%/pinned \
 	%D%/start \
 	%D%/world

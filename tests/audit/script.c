@@ -135,6 +135,10 @@ read_change(struct reader *reader, char *text)
 		change->data = xstrdup(data);
 		change->ephemeral = *word == 'e';
 		version_of(reader, path)->version = 0;
+	} else if (strcmp(word, "acl") == 0) {
+		add_change(txn, CHANGE_ACL, path)->version = 1;
+	} else if (strcmp(word, "with") == 0 && txn->count) {
+		txn->changes[txn->count - 1].acl = atoi(path);
 	} else if (strcmp(word, "delete") == 0) {
 		add_change(txn, CHANGE_DELETE, path);
 	} else if (strcmp(word, "set") == 0) {
@@ -422,6 +426,18 @@ put_text(struct bytes *bytes, const char *text)
 		put(bytes, text, strlen(text));
 }
 
+/* ACL 0 is empty, and any other has one entry with these permissions. */
+static void
+put_acl(struct bytes *bytes, int32_t acl)
+{
+	put_number(bytes, acl != 0, 4);
+	if (!acl)
+		return;
+	put_number(bytes, acl, 4);
+	put_text(bytes, "digest");
+	put_text(bytes, "key");
+}
+
 static int
 put_change(struct bytes *bytes, const struct script_change *change)
 {
@@ -439,10 +455,10 @@ put_change(struct bytes *bytes, const struct script_change *change)
 	put_text(bytes, change->path);
 	if (change->kind == CHANGE_CREATE || change->kind == CHANGE_SET)
 		put_text(bytes, change->data ? change->data : "");
-	if (change->kind == CHANGE_CREATE) {
-		put_number(bytes, 0, 4);
+	if (change->kind == CHANGE_CREATE || change->kind == CHANGE_ACL)
+		put_acl(bytes, change->acl);
+	if (change->kind == CHANGE_CREATE)
 		put_number(bytes, change->ephemeral, 1);
-	}
 	if (change->kind != CHANGE_DELETE)
 		put_number(bytes, change->version + (change->kind == CHANGE_CHECK), 4);
 	return types[change->kind];

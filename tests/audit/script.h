@@ -10,7 +10,8 @@
  *     by SESSION [+MS] [=ZXID] [before]   a transaction, MS (default 1) after the previous one; ZXID defaults to the
  *                                         next one. Its changes follow, indented:
  *         open MS | close PATH ... | create PATH [DATA] | ephemeral PATH [DATA] | delete PATH | set PATH [DATA]
- *         check PATH [VERSION] | refused CODE
+ *         check PATH [VERSION] | refused CODE | acl PATH
+ *         with NUMBER         the previous change has this ACL; the default is 0
  *     ledger LINE, history LINE   a line of the files that the log is compared with
  *     sum, whole=no           digests are written; the log does not begin with an empty tree
  *
@@ -33,7 +34,7 @@ struct script_change {
 	char *path, *data; /* data NULL = none */
 	int32_t version;
 	bool ephemeral;
-	int32_t error;
+	int32_t error, acl;
 };
 
 struct script_txn {

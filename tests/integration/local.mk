@@ -189,6 +189,7 @@ EXTRA_DIST += \
 	%D%/security/test_hostile_data.py \
 	%D%/security/test_key_files.py \
 	%D%/security/test_keys.py \
+	%D%/security/test_pins.py \
 	%D%/security/test_secrets.py \
 	%D%/security/test_secured_zookeeper.py \
 	%D%/security/test_self_service.py \

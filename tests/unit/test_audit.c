@@ -87,7 +87,7 @@ START_TEST(test_scripts_give_expected_verdicts)
 {
 	static const char *const rules[] = { "I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12",
 		"I13", "I14", "I15", "I16", "I17", "I18", "I19", "I20", "I21", "I26", "J1", "J2", "J3", "J4", "J5",
-		"J6", "server" };
+		"J6", "A1", "server" };
 	const int rule_count = sizeof rules / sizeof rules[0];
 	char *paths[FILES_MAX];
 	int count = files_of("bad", paths), bad = 0;

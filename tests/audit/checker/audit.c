@@ -20,6 +20,7 @@
 #include "tests/audit/checker/job.h"
 #include "tests/audit/checker/ledger.h"
 #include "tests/audit/checker/order.h"
+#include "tests/audit/checker/pins.h"
 #include "tests/audit/checker/queue.h"
 #include "tests/audit/checker/range.h"
 #include "tests/audit/checker/record.h"
@@ -291,6 +292,7 @@ process_changes(struct step *step)
 	struct audit *audit = step->audit;
 	const struct txn *txn = step->txn;
 
+	pins_check(step);
 	if (!parse_paths(step))
 		return;
 	audit->totals.ours++;
@@ -329,6 +331,7 @@ audit_forget(struct audit *audit)
 	inbox_forget_all(audit);
 	schedule_invalidate_all(audit);
 	queue_forget_all(audit);
+	pins_forget_all(audit);
 	audit->last_leader = 0;
 }
 

@@ -39,6 +39,7 @@ json_totals(json_t *json, const struct audit_totals *t)
 		{ "leaders", t->leaders },
 		{ "refused_leader", t->refused_leader },
 		{ "refused_worker", t->refused_worker },
+		{ "checked_creations", t->checked_creations },
 		{ "gaps", t->gaps },
 		{ "digests", t->digests },
 		{ "faults", t->faults },

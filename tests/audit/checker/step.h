@@ -36,6 +36,7 @@ struct audit_totals {
 	int64_t refused_leader, refused_worker;   /* transactions that ZooKeeper refused */
 	int64_t leaders;                          /* number of leader changes */
 	int64_t hand_changes;
+	int64_t checked_creations;            /* znodes whose ACL was compared with the pins */
 	int64_t faults, server_faults, notes; /* findings by blame: zkq, ZooKeeper, manual */
 	int64_t gaps;
 	int64_t known_from_zxid; /* start of the audited part of the log */
@@ -70,6 +71,7 @@ struct audit {
 	struct inbox_task *inbox;
 	struct schedule *schedules;
 	struct job *jobs;
+	struct pins *pins;
 	struct finding *findings;
 	int finding_count;
 	struct effects *effects;       /* processes recorded in the ledger, by task */

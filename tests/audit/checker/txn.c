@@ -109,9 +109,12 @@ take_path(struct jute *jute)
 	return data - 1;
 }
 
-static void
-skip_acls(struct jute *jute)
+/* Returns the FNV-1a hash of the encoded entries. */
+static uint64_t
+take_acl(struct jute *jute)
 {
+	const unsigned char *byte = jute->at;
+	uint64_t hash = 0xcbf29ce484222325;
 	int32_t len;
 
 	for (int32_t count = take_int(jute); count > 0 && !jute->why; count--) {
@@ -119,6 +122,9 @@ skip_acls(struct jute *jute)
 		take_buffer(jute, &len);
 		take_buffer(jute, &len);
 	}
+	for (; byte < jute->at; byte++)
+		hash = (hash ^ *byte) * 0x100000001b3;
+	return hash;
 }
 
 static void
@@ -127,7 +133,7 @@ read_create(struct jute *jute, int32_t type, struct change *change)
 	change->kind = CHANGE_CREATE;
 	change->path = take_path(jute);
 	change->data = take_buffer(jute, &change->len);
-	skip_acls(jute);
+	change->acl = take_acl(jute);
 	if (type == TYPE_CREATE || type == TYPE_CREATE2)
 		change->ephemeral = txn_take(jute, 1) != 0;
 	change->version = take_int(jute);
@@ -163,7 +169,7 @@ read_change(struct jute *jute, int32_t type, struct change *change)
 	case TYPE_ACL:
 		change->kind = CHANGE_ACL;
 		change->path = take_path(jute);
-		skip_acls(jute);
+		change->acl = take_acl(jute);
 		change->version = take_int(jute);
 		break;
 	case TYPE_CHECK:

@@ -24,6 +24,7 @@ struct change {
 	int32_t len;      /* length of data; -1 = null, which only the digest distinguishes from empty */
 	/* CREATE: the parent's child version; SET, ACL: the new version; CHECK: the existing version */
 	int32_t version;
+	uint64_t acl;   /* CREATE, ACL: a hash of the entries, in their order */
 	bool ephemeral; /* CREATE: the znode is owned by the session */
 	int64_t owner;  /* CREATE: the special owner value of a container or TTL znode */
 	int32_t error;  /* ERROR: in a refused multi, the first nonzero value is the cause */

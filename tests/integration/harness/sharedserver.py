@@ -75,6 +75,9 @@ class Chroot:
         last_zxid = int(re.search(r"Zxid: (0x\w+)", status)[1], 16)
         return txnlog.extract_chroot(os.path.join(self.__server.data, "log.1"), self.chroot, last_zxid)
 
+    def has_logged(self, path):
+        return txnlog.contains([self.__server.data], self.chroot + path)
+
     def history(self):
         """Returns the committed transactions of the sessions that wrote in the chroot, with paths relative to it."""
         records = [txnlog.read_record(body) for body in self.__extract()]

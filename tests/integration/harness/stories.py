@@ -324,6 +324,7 @@ class Cluster:
             self.stop()
             if kind is None:
                 self.check_sanitizers()
+                self.check_pins()
         finally:
             if not self.keep:
                 shutil.rmtree(self.folder, ignore_errors=True)
@@ -681,6 +682,17 @@ class Cluster:
             if lost or stuck or other:
                 raise AssertionError("lost %s, stuck %s, other states %s" % (lost[:5], stuck[:5], other[:5]))
         return found
+
+    def check_pins(self):
+        """Checks rule A1 of tests/audit/README. Returns the checker's report, or None if the tree never had pins."""
+        if not self.ensemble.has_logged(self.root + "/stats/pins"):
+            return None
+        with self.ensemble.stable_logs() as directories:
+            report = audit.run(OPTIONS.build, self.ensemble.chroot + self.root, directories)
+        violations = [text for text in audit.violations(report, self.people) if text.startswith("A1: ")]
+        if violations:
+            raise AssertionError("audit: %d violations: %s" % (len(violations), "\n".join(violations[:10])))
+        return report
 
     def audit(self, strangers=()):
         """Runs the checker on the servers' logs, and returns its report. Raises AssertionError for a violation."""

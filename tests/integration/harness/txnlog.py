@@ -13,6 +13,7 @@ tree digest that the servers recorded, so a missing or extra transaction is dete
 import mmap
 import os
 import struct
+import subprocess
 import sys
 import zlib
 
@@ -375,6 +376,11 @@ def whole_history(folders):
         else:
             return records
     raise Damaged("no log is the whole history: " + "; ".join(why))
+
+
+def contains(directories, text):
+    """Whether any file in these directories contains the text."""
+    return subprocess.run(["grep", "-qrsaF", "-e", text, *directories], env={"LC_ALL": "C"}).returncode == 0
 
 
 def extract_chroot(path, chroot, last_zxid):

@@ -319,6 +319,10 @@ class Ensemble:
                     self.resume_server(server)
             yield copies
 
+    def has_logged(self, path):
+        """Whether a transaction log contains this path. This is much faster than reading the history."""
+        return txnlog.contains([server.data for server in self.servers], self.chroot + path)
+
     def history(self):
         """Returns the committed transactions."""
         with self.stable_logs() as directories:
