@@ -31,7 +31,7 @@ PATTERNS = [
         (r"\b\d+\.(\d|\d{3})\b", r"\d+\.\d+"),
         (r"\b(zk\d|\d+\.\d+\.\d+\.\d+):\d+", r"[\w.]+:\d+"),
         (r"\b\w+@\w+\b", r"\S+@[\w.-]+"),
-        (r"\bhost\d\b", r"[\w.-]+"),
+        (r"\bhost\d\b", r"[\w.-]+(?::\d{10})?"),  # zkq appends the number of a PID namespace
         (r" +", r" +"),
         (r"(?m)(?<![^\n])\.\.\.$", r"[\s\S]*"),
         (r"\.\.\.", r"[^\n]*"),
