@@ -6,10 +6,12 @@
 
 #include "zk/pin_set.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 
@@ -42,7 +44,7 @@ has_id(const struct raw_acl *entries, int count, const char *id)
 
 /* ZooKeeper drops repeated entries. Only the admin keys, which come first, can be listed twice. */
 static struct pinned_acl
-copy_acl(struct arena *arena, const struct raw_acl *entries, int count)
+copy_acl(struct arena *arena, const struct keys *keys, const struct raw_acl *entries, int count)
 {
 	struct raw_acl *copy = arena_alloc(arena, (size_t)count * sizeof *copy);
 	int copied = 0;
@@ -55,18 +57,21 @@ copy_acl(struct arena *arena, const struct raw_acl *entries, int count)
 	}
 
 	char *text = format_acl(copy, copied);
-	const struct pinned_acl acl = { copy, copied, arena_string(arena, text) };
+	struct pinned_acl acl = { .entries = copy, .count = copied, .text = arena_string(arena, text) };
 
+	acl.suffix = arena_printf(arena, "-%016" PRIx64, text_hash(text, strlen(text)));
+	for (int i = 0; i < keys->count; i++)
+		acl.admits_us |= keys->list[i].ours && has_id(entries, count, keys->list[i].id);
 	free(text);
 	return acl;
 }
 
 static void
-add_acl(struct pin_set *set, const struct raw_acl *entries, int count)
+add_acl(struct pin_set *set, const struct keys *keys, const struct raw_acl *entries, int count)
 {
 	struct pinned_acl *acl = array_add(&set->list, &set->count, &set->room, sizeof *acl);
 
-	*acl = copy_acl(&set->arena, entries, count);
+	*acl = copy_acl(&set->arena, keys, entries, count);
 }
 
 /*
@@ -78,12 +83,12 @@ add_kind(struct pin_set *set, const struct keys *keys, enum node_kind kind)
 {
 	struct raw_acl entries[ACL_MAX];
 
-	add_acl(set, entries, acl_for(kind, "", keys, true, entries));
+	add_acl(set, keys, entries, acl_for(kind, "", keys, true, entries));
 	for (int i = 0; i < keys->count; i++) {
 		const struct access_key *key = &keys->list[i];
 
 		if (acl_rights(key, kind, key->queue) != acl_rights(key, kind, ""))
-			add_acl(set, entries, acl_for(kind, key->queue, keys, true, entries));
+			add_acl(set, keys, entries, acl_for(kind, key->queue, keys, true, entries));
 	}
 }
 
@@ -97,9 +102,9 @@ add_inbox_acls(struct pin_set *set, const struct keys *keys)
 			{ PERM_ALL, "digest", keys->list[0].id } };
 
 		if (key->role == ROLE_ADMIN)
-			add_acl(set, entries, 1);
+			add_acl(set, keys, entries, 1);
 		else if (key->role == ROLE_TEAM)
-			add_acl(set, entries, 2);
+			add_acl(set, keys, entries, 2);
 	}
 }
 
@@ -118,7 +123,7 @@ pin_set_init(struct pin_set *set, const struct keys *keys)
 	*set = (struct pin_set){ 0 };
 	if (!keys->count)
 		return;
-	set->admin_only = copy_acl(&set->arena, entries, acl_for(NODE_FOREIGN, "", keys, true, entries));
+	set->admin_only = copy_acl(&set->arena, keys, entries, acl_for(NODE_FOREIGN, "", keys, true, entries));
 	/* The root exists before any pin, and is never created again. */
 	for (enum node_kind kind = 0; kind < NODE_KINDS; kind++)
 		if (kind != NODE_ROOT)
@@ -151,6 +156,21 @@ pin_set_find(const struct pin_set *set, const struct raw_acl *entries, int count
 
 	free(text);
 	return found ? (int)(found - set->list) : -1;
+}
+
+int
+pin_set_identify(const struct pin_set *set, const char *path, const struct raw_reply *reply)
+{
+	const char *suffix = strrchr(path, '-');
+
+	/* A pin that still has its first ACL is unfinished, and may be about to get another. */
+	if (reply->rc == RC_OK && reply->stat.acl_version > 0)
+		return pin_set_find(set, reply->acl, reply->acl_count);
+	/* A denial is expected only for an ACL without our keys. Any other pin has been changed by a team. */
+	for (int i = 0; reply->rc == RC_NOAUTH && suffix && i < set->count; i++)
+		if (!set->list[i].admits_us && strcmp(set->list[i].suffix, suffix) == 0)
+			return i;
+	return -1;
 }
 
 bool

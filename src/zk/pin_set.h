@@ -16,7 +16,9 @@
 struct pinned_acl {
 	const struct raw_acl *entries;
 	int count;
-	const char *text; /* the entries in their order, which ZooKeeper distinguishes */
+	const char *text;   /* the entries in their order, which ZooKeeper distinguishes */
+	const char *suffix; /* the end of the names of its pins */
+	bool admits_us; /* false during a replacement of the admin key, for the inbox ACLs of the key that we lack */
 };
 
 struct pin_set {
@@ -34,5 +36,10 @@ void pin_set_init(struct pin_set *set, const struct keys *keys);
 void pin_set_free(struct pin_set *set);
 /* Returns the index of an ACL in set->list, or -1 if it is not to be pinned. */
 int pin_set_find(const struct pin_set *set, const struct raw_acl *entries, int count);
+/*
+ * Returns the index of the ACL that the pin at path holds, or -1 if it holds none of the set. reply is the answer to
+ * REQ_ACL. If that is a denial, the name of the pin decides.
+ */
+int pin_set_identify(const struct pin_set *set, const char *path, const struct raw_reply *reply);
 /* Returns whether a path relative to the root, without a leading slash, is PIN_PARENT or lies below it. */
 bool pin_set_owns_path(const char *path);

@@ -110,8 +110,9 @@ add_new_pin(struct pin_update *update, int acl)
 	unsigned long long bits[2];
 
 	if (getrandom(bits, sizeof bits, 0) == sizeof bits)
-		add_znode(update, parent, arena_printf(&update->arena, "%016llx%016llx", bits[0], bits[1]), STEP_CREATE,
-		    acl);
+		add_znode(update, parent,
+		    arena_printf(&update->arena, "%016llx%016llx%s", bits[0], bits[1], update->set.list[acl].suffix),
+		    STEP_CREATE, acl);
 	else
 		record_problem(update, "name a pin in", parent, "the system provides no random numbers");
 }
@@ -244,11 +245,6 @@ take_success(struct pin_update *update, struct znode *znode, const struct raw_re
 		for (int i = 0; i < reply->child_count; i++)
 			add_znode(update, path, reply->children[i], STEP_READ, -1);
 		break;
-	case STEP_READ:
-		/* A pin that still has its first ACL is unfinished, and may be about to get another. */
-		if (reply->stat.acl_version > 0)
-			znode->acl = pin_set_find(&update->set, reply->acl, reply->acl_count);
-		break;
 	case STEP_CREATE:
 		znode->step = STEP_SET_ACL;
 		break;
@@ -266,17 +262,17 @@ pin_update_take_reply(struct pin_update *update, uint64_t number, const struct r
 	const enum step step = update->step;
 	/* Another update, or an earlier copy of the request, may have been faster. */
 	const bool is_gone = reply->rc == RC_NONODE && step >= STEP_READ && step != STEP_CREATE;
-	/* The key of a team may change the ACL of one pin. That pin no longer counts, and can still be deleted. */
-	const bool is_locked = reply->rc == RC_NOAUTH && step == STEP_READ;
 
 	update->outstanding--;
 	if (step == STEP_RESTRICT)
 		znode->step = STEP_DELETE;
 	else if (step == STEP_READ_PARENT && reply->rc == RC_NONODE)
 		znode->step = STEP_CREATE_PARENT;
+	else if (step == STEP_READ && (reply->rc == RC_OK || reply->rc == RC_NOAUTH))
+		znode->acl = pin_set_identify(&update->set, znode->path, reply);
 	else if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS)
 		take_success(update, znode, reply);
-	else if (!is_gone && !is_locked)
+	else if (!is_gone)
 		record_problem(update, actions[step], znode->path, rc_word(reply->rc));
 }
 

@@ -18,6 +18,7 @@
 
 static struct arena arena;
 static struct rng rng;
+static const char *own_key;
 
 /* The last queue has no key. */
 static const char *const queues[] = { "a", "b", "c", "" };
@@ -36,6 +37,11 @@ choose_keys(struct keys *keys)
 		if (rng_below(&rng, 3))
 			limited[root.limited_count++] = arena_printf(&arena, "%s:%zu seal", names[i], i);
 	acl_load_keys(keys, &root, "");
+
+	/* The client may have only one of two admin keys. */
+	own_key = root.keys[rng_below(&rng, (uint64_t)root.key_count)];
+	for (int i = 0; i < root.key_count; i++)
+		keys->list[i].ours = root.keys[i] == own_key;
 }
 
 static const char *
@@ -118,6 +124,16 @@ is_pin(const struct znode *znode)
 	return strncmp(znode->path, PARENT "/", sizeof PARENT) == 0;
 }
 
+/* Only pins check this, so that the tests can change both keys at once. */
+static bool
+admits_client(const struct znode *znode)
+{
+	for (int i = 0; i < znode->acl_count; i++)
+		if (strcmp(znode->acl[i].id, own_key) == 0)
+			return true;
+	return !is_pin(znode) || !znode->acl_version;
+}
+
 static void
 set_acl(struct znode *znode, const struct raw_acl *entries, int count)
 {
@@ -161,7 +177,7 @@ answer(const struct raw_request *request)
 	struct znode *znode = find_znode(request->path);
 	struct raw_reply reply = { .rc = RC_OK };
 
-	if (!znode || znode->is_locked) {
+	if (!znode || znode->is_locked || !admits_client(znode)) {
 		reply.rc = znode ? RC_NOAUTH : RC_NONODE;
 	} else if (request->kind == REQ_SET_ACL) {
 		set_acl(znode, request->acl, request->acl_count);
@@ -207,8 +223,11 @@ advance(struct client *client)
 	ck_assert_uint_lt(client->sent, REQUESTS_MAX);
 	if (request) {
 		ck_assert_uint_lt(client->sent - client->answered, PIN_REQUESTS_MAX);
-		client->replies[client->sent % PIN_REQUESTS_MAX] =
-		    (int64_t)client->sent == client->failing ? (struct raw_reply){ .rc = RC_QUOTA } : answer(request);
+		struct raw_reply reply = { .rc = RC_QUOTA };
+
+		if ((int64_t)client->sent != client->failing)
+			reply = answer(request);
+		client->replies[client->sent % PIN_REQUESTS_MAX] = reply;
 		client->sent++;
 	} else if (is_waiting) {
 		ck_assert(!pin_update_has_ended(client->update));
@@ -363,13 +382,18 @@ END_TEST
 
 START_TEST(test_tampered_pins)
 {
-	const struct raw_acl stranger = { PERM_ALL, "digest", "stranger:x" };
+	const struct znode *pin = znodes + 2;
 
 	begin_tree(1);
 
-	const char *blocked = znodes[2].path, *locked = znodes[3].path;
+	const struct raw_acl widened[] = { { PERM_ALL, "digest", "stranger:x" }, { PERM_ALL, "digest", own_key } };
 
-	set_acl(find_znode(blocked), &stranger, 1);
+	while (!admits_client(pin) || !admits_client(pin + 1))
+		pin++;
+
+	const char *blocked = pin[0].path, *locked = pin[1].path;
+
+	set_acl(find_znode(blocked), widened, 2);
 	find_znode(blocked)->has_child = true;
 	find_znode(locked)->is_locked = true;
 	ck_assert_str_eq(update_pins(&listed, PINS_EXACT),

@@ -270,6 +270,7 @@ class Cluster:
         self.gateways = {}  # for --over-http; not in daemons, where tests pick by position
         self.client = None
         self.people = set()  # sessions of clients that are not zkq's
+        self.loses_pins = False  # the test deletes ACL pins on purpose
         self.environment = dict(
             os.environ,
             ZKQ_ROOT=root,
@@ -324,7 +325,8 @@ class Cluster:
             self.stop()
             if kind is None:
                 self.check_sanitizers()
-                self.check_pins()
+                if not self.loses_pins:
+                    self.check_pins()
         finally:
             if not self.keep:
                 shutil.rmtree(self.folder, ignore_errors=True)

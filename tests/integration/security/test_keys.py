@@ -89,7 +89,8 @@ class Keys(unittest.TestCase):
             path = folders.pop()
             try:
                 acl = {(one.id.scheme, one.id.id, one.perms) for one in cluster.client.get_acls(path)[0]}
-                folders += [path + "/" + name for name in cluster.client.get_children(path)]
+                if path != ROOT + "/stats/pins":  # some pins admit only one key; see test_pins.py
+                    folders += [path + "/" + name for name in cluster.client.get_children(path)]
             except NoNodeError:
                 continue
             seen += 1

@@ -48,9 +48,7 @@ class Pins(TeamCase):
             self.start()
             for key, queue in (None, "default"), ("render", "render"):
                 self.zkq(key, "run", "-Q", queue, "--array=1-3", "true")
-                self.zkq(
-                    key, "run", "-Q", queue, "--retries=1", "--retry-delay=0", "--on-fail=true", "false", code=1
-                )
+                self.zkq(key, "run", "-Q", queue, "--retries=1", "--retry-delay=0", "--on-fail=true", "false", code=1)
                 self.zkq(key, "cancel", self.submit(key, queue, "--hold", "true"))
                 self.zkq(key, "cron", "set", "-Q", queue, "nightly", "--at=@yearly", "true")
                 self.zkq(key, "cron", "pause", "-Q", queue, "nightly")
@@ -69,7 +67,7 @@ class Pins(TeamCase):
                 client = self.connect(key)
                 self.assertRaises(NoAuthError, client.get_children, PINS)
                 self.assertRaises(NoAuthError, client.get_children, ROOT + "/stats")
-            self.assertRegex(" ".join(self.read_pins()), r"^(%s/[0-9a-f]{32} ?)+$" % PINS)
+            self.assertRegex(" ".join(self.read_pins()), r"^(%s/[0-9a-f]{32}-[0-9a-f]{16} ?)+$" % PINS)
 
     def test_auditor_notices_a_missing_pin(self):
         with self.assertRaisesRegex(AssertionError, "A1: .*/queues/default/tasks/0/.* that no pin holds"):
@@ -81,6 +79,7 @@ class Pins(TeamCase):
     def test_leader_completes_and_prunes(self):
         with self.begin() as cluster:
             client, expected = cluster.client, self.read_pins()
+            cluster.loses_pins = True
             client.delete(min(expected))
             self.assertEqual(self.fsck(code=1), [("error", "MissingPin")])
             self.zkq(None, "admin", "secure")
@@ -140,7 +139,7 @@ class Pins(TeamCase):
             self.assertEqual(self.fsck("--root=/copy"), [])
 
     def test_removed_key_can_write_nowhere(self):
-        with self.begin_with_short_sessions() as cluster:
+        with self.begin_with_short_sessions():
             team, known = self.connect("render"), self.read_pins()
             blocked = self.find_pin("render", 4)
             team.create(blocked + "/child", acl=[make_digest_acl("other", "secret", read=True)])
@@ -164,6 +163,8 @@ class Pins(TeamCase):
             for name in names:
                 shutil.copy(self.keys + name, self.keys + "../old")
                 self.zkq(None, "admin", "key", name, "--new")
+                if name == "admin":
+                    self.assertEqual(self.fsck("--auth-file=" + self.keys + "../old"), [])
                 cluster.daemons[0].signal(signal.SIGHUP)
                 cluster.client.add_auth("digest", self.secret("admin"))
                 self.zkq(None, "admin", "key", name, "--revoke-old")
@@ -175,6 +176,7 @@ class Pins(TeamCase):
                     self.assertRaises(NoAuthError, old.create, path + "/x")
                 self.submit(None, "render", "true")
             self.assertEqual(self.fsck(), [])
+            self.assertNotIn("ACL pins", cluster.daemons[0].log())
 
     def test_rotation(self):
         self.rotate(["admin", "render"])

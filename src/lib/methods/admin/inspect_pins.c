@@ -52,7 +52,11 @@ inspect_pins(const struct inspection *state)
 		if (strcmp(path, PIN_PARENT) == 0)
 			continue;
 
-		const int acl = pin_set_find(&set, node->acl, node->acl_count);
+		const struct raw_reply reply = { .rc = node->denied ? RC_NOAUTH : RC_OK,
+			.stat = node->stat,
+			.acl = node->acl,
+			.acl_count = node->acl_count };
+		const int acl = pin_set_identify(&set, path, &reply);
 
 		if (strchr(path + sizeof PIN_PARENT, '/')) {
 			violation_add_destructive(state, VIOLATION_FOREIGN_ZNODE, node, "does not belong to zkq",
