@@ -32,6 +32,7 @@
 #include "io/syscalls.h"
 #include "io/vfork.h"
 
+#define OOM_SCORE_MAX "1000"
 #define CHILDREN_MAX 8192 /* concurrent children; a worker has tens or hundreds of slots */
 #define USER_PART 4 /* one user may have a quarter of the machine's processes, so a fork bomb leaves room for others */
 
@@ -296,6 +297,22 @@ restrict_task(const struct spawn *spawn)
 }
 
 /*
+ * Without this, the kernel kills the largest process, which is often a database server. The value does not reach our
+ * parent, although we share its memory, because the kernel exempts a child of vfork(2). A parent that is neither root
+ * nor dumpable has no access to the file.
+ */
+static void
+raise_oom_score(void)
+{
+	const int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	(void)!write(fd, OOM_SCORE_MAX, strlen(OOM_SCORE_MAX));
+	close(fd);
+}
+
+/*
  * Switches to the given identity. The user id changes last, because the other steps need root. Raw system calls are
  * used because the C library's wrappers take locks and act on all threads of the parent, whose memory we share.
  */
@@ -490,6 +507,8 @@ run_child(const void *context, bool outside)
 	errno = ETIME;
 	if (spawn->start_by_ms && clock_boot_ms() >= spawn->start_by_ms)
 		goto failed;
+	if (spawn->is_expendable)
+		raise_oom_score();
 	if (spawn->identity && !switch_user(spawn->identity))
 		goto failed;
 	if ((spawn->no_new_privileges || (spawn->task && proc_hides_users)) &&

@@ -72,6 +72,7 @@ struct spawn {
 	int pass[SPAWN_PASS_MAX]; /* become descriptors 3, 4, ...; a 0 ends the list */
 	int cgroup_fd;            /* cgroup in which the child starts, or -1 */
 	bool task;                /* the child is a task: own session, no core dumps */
+	bool is_expendable;       /* try to make it the first choice of the OOM killer, which may need root */
 	mode_t umask;             /* tasks only */
 	uint64_t memory_max;      /* tasks only: RLIMIT_DATA of each process, in bytes; 0 = inherit */
 	uint64_t mark;            /* tasks only: identifies its processes; see process_mark() */

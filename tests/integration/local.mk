@@ -244,12 +244,14 @@ EXTRA_DIST += \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \
+	%D%/worker/oom_events.c \
 	%D%/worker/test_blocked_io.py \
 	%D%/worker/test_cgroup_limits.py \
 	%D%/worker/test_containers.py \
 	%D%/worker/test_gpus.py \
 	%D%/worker/test_logins.py \
 	%D%/worker/test_measuring.py \
+	%D%/worker/test_memory_shortage.py \
 	%D%/worker/test_old_kernels.py \
 	%D%/worker/test_orphans.py \
 	%D%/worker/test_users.py \

@@ -124,6 +124,10 @@ class Fixture:
     def run_task(self, *arguments, **options):
         return self.cluster.zkq("run", *arguments, seconds=90, **options)
 
+    def test_container_is_killed_first_for_memory(self):
+        done = self.run_task(self.image, "cat", "/proc/self/oom_score_adj")
+        self.assertEqual(done.stdout, "1000\n", done.stderr)
+
     def check_programs(self):
         """--here keeps the PATH of the image, and a missing program is named."""
         directory = self.cluster.folder + "/home"

@@ -597,7 +597,7 @@ count_members(const struct attempt *attempt)
 
 /*
  * Returns whether a later task may use the attempt's cgroup. A short, successful task that was never signaled leaves
- * nothing in it that could affect the next one.
+ * nothing in it that could affect the next one, unless the OOM killer has killed one of its children.
  */
 static bool
 can_reuse_group(const struct attempt *attempt)
@@ -608,7 +608,7 @@ can_reuse_group(const struct attempt *attempt)
 		return false;
 	return attempt->main.status == 0 && attempt->state.stop == STOP_NONE &&
 	    attempt->outcome.run_seconds < REUSE_GROUP_SECONDS &&
-	    cgroup_is_unused(confinement->parent, confinement->group);
+	    cgroup_is_unused(confinement->parent, confinement->group) && !confinement_out_of_memory(confinement);
 }
 
 /*

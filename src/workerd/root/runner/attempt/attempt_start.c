@@ -441,6 +441,7 @@ attempt_start_process(struct attempt *attempt)
 		.mark = attempt->mark,
 		.start_by_ms = attempt->start_by_ms,
 		.umask = umask_of(spec),
+		.is_expendable = true,
 	};
 
 	assert(!attempt->main.pid && !attempt->staging && !setup->error);
