@@ -92,6 +92,7 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 	schedule->record = znode->record.schedule;
 	schedule->created_ms = schedule->record.created_ms ? schedule->record.created_ms : znode->stat.ctime_ms;
 	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
+	schedule->table_refusal = cursor->rc == RC_NONODE ? RC_OK : cursor->rc;
 	schedule_restart_cursor(&schedule->record, znode->stat.mtime_ms, false, &schedule->table);
 
 	struct rec_cursor *const tables[] = { &schedule->table };
@@ -120,6 +121,8 @@ on_listing(void *context, const struct zk_reply *reply)
 	struct waiting_tries *tries = search->tries;
 	struct waiting_try try;
 
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
+		tries->refusal = reply->rc;
 	EACH_CHILD (segment, reply, NODE_SEGMENT)
 		plan_list(&search->call->plan, 0, 0, *segment, false);
 

@@ -22,6 +22,8 @@ struct loaded_schedule {
 	int64_t created_ms; /* on the server clock */
 	struct calendar calendar;
 	struct rec_cursor table;
+	enum rc
+	    table_refusal; /* why ZooKeeper has refused to read the table, which is then empty; RC_OK = it has not */
 };
 
 /* Reads a schedule and its updated table into the arena of the call. */
@@ -37,6 +39,7 @@ struct waiting_tries {
 	} * list; /* the caller frees it */
 	int count, room;
 	int64_t queue_tasks; /* the number of all unfinished tasks in the queue */
+	enum rc refusal;     /* why ZooKeeper has refused a listing, so that tries may be missing; RC_OK = it has not */
 };
 
 /* Reads them into *tries, which must be zero. Call it before a table is read, so that no try is missed on its way. */
