@@ -80,6 +80,7 @@ struct itask {
 	bool drains;
 	char turn[SCHEDULE_NAME_MAX + 1]; /* the schedule whose run it retries, and since when */
 	int64_t turn_zxid;
+	bool has_unchecked_turn;       /* a manual try whose width is not 1 */
 	int64_t start_ms, start_by_ms; /* the times of its conditions; 0 = none */
 	int64_t freed_ms;              /* when a condition last came or went */
 	struct wait *waits;
@@ -1361,11 +1362,38 @@ has_lost_schedule(const struct invariant *invariant, const struct itask *task)
 	return !znode || znode->stat.czxid > task->turn_zxid;
 }
 
+static bool
+is_unchecked_turn(const char *text)
+{
+	int width;
+
+	return sscanf(text, "%*[^.].%*[0-9].m%*c.%*[0-9].%d", &width) == 1 && width != 1;
+}
+
+/* The leader skips such a try; see "Stored jobs" in PROTOCOL.md. */
+static bool
+is_unchecked_try_of_stored_job(const struct invariant *invariant, const struct itask *task)
+{
+	if (!task->has_unchecked_turn)
+		return false;
+	const struct node node = node_schedule(NODE_SCHEDULE, "default", task->turn);
+	const struct znode *znode = find_node(invariant, &node);
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+	const bool is_stored_job = znode &&
+	    record_decode(&arena, REC_SCHEDULE, znode->blob->data, znode->blob->len, &record, &why) &&
+	    strcmp(record.schedule.times, "@never") == 0;
+
+	arena_free(&arena);
+	return is_stored_job;
+}
+
 /* Only the leader deletes such conditions: when they are met, or with their task. */
 static void
 look_at_waits(struct invariant *invariant, struct itask *task)
 {
-	bool hopeless = has_lost_schedule(invariant, task);
+	bool hopeless = has_lost_schedule(invariant, task) || is_unchecked_try_of_stored_job(invariant, task);
 
 	for (const struct wait *wait = task->waits; wait; wait = wait->next) {
 		hopeless |= is_hopeless(invariant, task, wait);
@@ -1609,6 +1637,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		if (node.condition.kind == CONDITION_TURN && create) {
 			sscanf(node.condition.text, "%64[^.]", task_touch(invariant, &node)->turn);
 			task_touch(invariant, &node)->turn_zxid = txn->zxid;
+			task_touch(invariant, &node)->has_unchecked_turn = is_unchecked_turn(node.condition.text);
 		}
 		if (node.condition.kind == CONDITION_DRAIN)
 			task_touch(invariant, &node)->drains = create;
