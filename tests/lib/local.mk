@@ -1,7 +1,8 @@
 # libzkq on the simulated ensemble; see fixture.h.
 if HAVE_CHECK
 check_LIBRARIES += %D%/libfixture.a
-%C%_libfixture_a_SOURCES = %D%/fixture.c %D%/fixture.h %D%/link.c
+%C%_libfixture_a_SOURCES = %D%/fixture.c %D%/fixture.h %D%/link.c %D%/runs.c %D%/runs.h \
+	%D%/stored_jobs.c %D%/stored_jobs.h
 
 LIBRARY_TESTS = \
 	%D%/test_admin \
@@ -15,6 +16,7 @@ LIBRARY_TESTS = \
 	%D%/test_limit \
 	%D%/test_list \
 	%D%/test_output \
+	%D%/test_parameters \
 	%D%/test_problems \
 	%D%/test_race \
 	%D%/test_receive \
@@ -23,6 +25,10 @@ LIBRARY_TESTS = \
 	%D%/test_schedule \
 	%D%/test_spec \
 	%D%/test_store_history \
+	%D%/test_stored_change \
+	%D%/test_stored_race \
+	%D%/test_stored_retry \
+	%D%/test_stored_start \
 	%D%/test_submit \
 	%D%/test_typed \
 	%D%/test_usage \
@@ -42,6 +48,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_parameters_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_problems_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_race_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_receive_LDADD = %D%/libfixture.a $(LDADD)
@@ -54,6 +61,10 @@ TESTS += $(LIBRARY_TESTS)
 	src/store/history_expiry.c src/store/history_load.c src/store/history_references.c src/store/history_writer.c \
 	src/store/inventory.c src/store/references.c src/store/sweep.c
 %C%_test_store_history_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_stored_change_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_stored_race_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_stored_retry_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_stored_start_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_usage_LDADD = %D%/libfixture.a $(LDADD)

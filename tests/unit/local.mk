@@ -56,6 +56,7 @@ UNIT_TESTS = \
 	%D%/test_restore \
 	%D%/test_retry \
 	%D%/test_round \
+	%D%/test_run_name \
 	%D%/test_run_table \
 	%D%/test_runner \
 	%D%/test_sandbox \

@@ -253,6 +253,13 @@ class Declarations(unittest.TestCase):
             self.assertIn("-e MODE=preview|apply  (default: preview)", team.zkq("cron", "show", "refund").stdout)
             offers = team.zkq("--complete=0", "cron", "run", "refund", "-e", "").stdout
             self.assertEqual(re.findall(r"(?m)^\w+=\w*", offers), ["ORDER=", "MODE=preview", "MODE=apply", "NOTE="])
+            team.apply(
+                plain={"stages": {"a": {"env": {"REGION": "emea"}, "command": "true"}}},
+                optional={"parameters": {"C": {"choices": ["", "a"], "default": ""}}, "command": "true"},
+            )
+            for name, expected in ("plain", ["DIR=", "REGION="]), ("optional", ["C=a"]):
+                offers = team.zkq("--complete=0", "cron", "run", name, "-e", "").stdout
+                self.assertCountEqual(re.findall(r"(?m)^\w+=\w*", offers), expected)
 
     def test_schedule_with_times(self):
         with start_team() as team:
