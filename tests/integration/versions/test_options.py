@@ -5,6 +5,7 @@ The commands and options come from the help of the old client, so none can be fo
 command line of its own. The reference is a cluster on which everything is old: a command line that succeeds there
 must also succeed with mixed versions, and no command line may cause a request that the server does not know.
 """
+import concurrent.futures
 import itertools
 import json
 import re
@@ -47,6 +48,7 @@ ARGUMENTS = {
     "retry": "%failed",
     "dismiss": "--yes %failed",
     "results": "%done",
+    "usage": "",
     "worker list": "",
     "worker show": "w1",
     "worker drain": "spare",
@@ -70,14 +72,17 @@ ARGUMENTS = {
 # The argument of an option, by its name or else by its placeholder.
 VALUES = {
     "CMD": "true",
+    "CODE": "3",
     "DIR": "/tmp",
     "FILE": "lines",
     "GLOB": "out",
     "ID,...": "%done",
+    "GROUP": "user",
     "LIST": "1-3",
     "N": "1",
     "NAME": "name",
     "PATTERN": "'*'",
+    "PERIOD": "day",
     "QUEUE": "default",
     "SIZE": "64M",
     "TEXT": "text",
@@ -97,6 +102,7 @@ VALUES = {
     "--file": "pipeline.yaml",
     "--follows": "%schedule",
     "--idempotency-key": "%name",
+    "--keep-history": "400d",
     "--limit": "licence:1",
     "--lines": "5",
     "--max-fails": "10%",
@@ -153,15 +159,19 @@ SPECIAL_CASES = {
     ("submit", "--stream"): "--stream=tasks.json",
     ("status", "--outcome"): "--outcome %done",
     ("status", "--watch"): "--help",  # it never ends; test_work.py has it
+    ("get", "--apply"): "--apply %done",
     ("update", "--max-running"): "--max-running=2 %held_array",
     ("migrate", "--anywhere"): "--anywhere %held",
     ("cancel", "--signal"): "--signal=TERM %running",
     ("cron set", "--every"): "--every=12h %name true",
     ("cron set", "--file"): "--file=pipeline.yaml %name --at=@yearly",
+    ("cron run", "--all-workers"): "--all-workers %stored_job",
+    ("cron run", "--on"): "--on=w1 %stored_job",
     ("cron run", "--max-running"): "--max-running=1 --date=2022-01-01..2024-01-01 %schedule",
     ("cron run", "--replace"): "--replace --date=2024-01-01 %schedule",
     ("retry", "--failed"): "--failed --dry-run",
     ("retry", "--from"): "--from=b %pipeline",
+    ("retry", "--skip"): "--skip=a %failed_pipeline",
     ("dismiss", "--failed"): "--failed --yes",
 }
 # These commands share the options of "zkq submit". They are not tried again, because "zkq run" would wait for ever with
@@ -194,6 +204,7 @@ class Objects:
         client.write("crontab", "0 0 1 1 * true\n")
         client.write("schedules.yaml", "schedules:\n  applied: {at: '@yearly', command: 'true'}\n")
         client.write("pipeline.yaml", "stages:\n  a: {command: 'true'}\n  b: {after: a, command: 'true'}\n")
+        client.write("failing.yaml", "stages:\n  a: {command: 'false'}\n  b: {after: a, command: 'true'}\n")
         client.zkq("queue", "create", "spare")
         client.zkq("queue", "create", "unserved")
 
@@ -214,6 +225,9 @@ class Objects:
         text = "if mkdir %s; then false; fi" % self.client.path(self.name())
         return self.client.zkq("submit", "--wait", "--shell", text, code=1).stdout.strip()
 
+    def failed_pipeline(self):
+        return self.client.zkq("submit", "--wait", "failing.yaml", code=1).stdout.strip()
+
     def held(self):
         return self.client.submit("--hold", "true")
 
@@ -231,6 +245,11 @@ class Objects:
     def schedule(self, *options):
         name = self.name()
         self.client.zkq("cron", "set", name, "--at=@yearly", "--tz=UTC", *options, "true")
+        return name
+
+    def stored_job(self):
+        name = self.name()
+        self.client.zkq("cron", "set", name, "--at=never", "--all-workers", "true")
         return name
 
     def backfill(self):
@@ -290,14 +309,17 @@ class Options(unittest.TestCase):
 
     @stories.slow
     def test_all_options(self):
-        reference, _ = run_cases(OLD, OLD)
+        # The commands wait most of the time, so the three clusters run at once.
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            runs = {pair: pool.submit(run_cases, *pair) for pair in ((OLD, OLD), (NEW, OLD), (OLD, NEW))}
+        reference, _ = runs.pop((OLD, OLD)).result()
         successes = [case for case, done in reference.items() if done.returncode == 0]
         print("%d of %d command lines succeed with the old version; the others:" % (len(successes), len(reference)))
         print("".join(done.stderr for done in reference.values() if done.returncode != 0))
         self.assertEqual({command for command, _ in successes}, set(ARGUMENTS))
 
-        for client_version, server_version in (NEW, OLD), (OLD, NEW):
+        for (client_version, server_version), run in runs.items():
             with self.subTest(client=client_version, server=server_version):
-                results, refusals = run_cases(client_version, server_version)
+                results, refusals = run.result()
                 self.assertEqual(refusals, set())
                 self.assertEqual({case: results[case].stderr for case in successes if results[case].returncode}, {})
