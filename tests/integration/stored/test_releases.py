@@ -142,16 +142,14 @@ class Opening:
         self.assertEqual(self.user.read("report"), "first old text\nA old\ncorrected new\nlast new\n")
 
     def check_schedules(self):
-        def read_often():
-            runs = self.read_json("status", "--all", "--name=often")["items"]
+        def read_daily_output():
+            runs = self.read_json("status", "--all", "--name=daily")["items"]
             return {self.zkq("logs", run["id"]).stdout for run in runs if run["state"] == "done"}
 
         self.zkq("cron", "run", "--follow", "yearly")
         self.assertEqual(self.user.read("yearly"), "new text\n")
 
-        self.zkq("cron", "resume", "often")
-        self.cluster.wait(lambda: "new text\n" in read_often(), DEADLINE_S, "the leader has started a run")
-        self.zkq("cron", "pause", "often")
+        self.cluster.wait(lambda: "new text\n" in read_daily_output(), DEADLINE_S, "the leader has caught up")
 
     def check_write_back(self):
         """The old trash stays, gets further files, and is not sent."""
