@@ -207,6 +207,8 @@ START_TEST(added_variable_does_not_hide_a_worker_in_common)
 
 	run_until(ORDER_2 ON("'w2'"), STATE_DONE);
 	check_answer(try_retry(failed, CHANGE("'DEBUG':'1'") DRY_RUN), ACCEPTED);
+	run_until(ENV("'ORDER':'1','DEBUG':'2'") ON("'w1'"), STATE_DONE);
+	check_answer(try_retry(failed, CHANGE("'DEBUG':'2'")), "started again with the same values on w1");
 	run_until(ORDER_1 ON("'w2'"), STATE_DONE);
 	check_answer(try_retry(failed, CHANGE("'DEBUG':'1'")), "started again with the same values on w2");
 

@@ -118,6 +118,7 @@ START_TEST(only_one_of_two_requests_is_accepted)
 				const char *failed = begin_race(*form, position, end_earlier);
 
 				admit_run(earlier);
+				start(ORDER_2); /* waits for its turn, and does not count */
 				rival = open_handle(NULL);
 				rival_answer = NULL;
 				before_write = start_as_rival;

@@ -196,6 +196,8 @@ START_TEST(workers_are_listed_only_for_a_job_on_all_workers)
 	ck_assert_str_eq(members_of(json_object_get(reply, "workers"), "name"), "w1 w2 w3");
 	check_answer(try_start(""), "name those that you mean");
 	check_answer(try_start(ON("'w4'")), "w4 is not one of the workers");
+	start(ON("'w2'"));
+	ck_assert_str_eq(members_of(json_object_get(json_object_get(reply, "job"), "stages"), "task.on"), "w2");
 
 	store(TASK, "");
 	ck_assert_int_eq(invoke("schedule.workers", "{'name':'refund'}"), ZKQ_EINVAL);

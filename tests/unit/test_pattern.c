@@ -3,6 +3,7 @@
 #include "config.h"
 
 #include <check.h>
+#include <ctype.h>
 #include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -80,6 +81,19 @@ START_TEST(agrees_with_regexec)
 }
 END_TEST
 
+START_TEST(classes_agree_with_ctype)
+{
+	for (int character = 1; character < 128; character++) {
+		const char value[] = { (char)character, '\0' };
+
+		ck_assert_msg(pattern_matches("\\d", value) == (isdigit(character) != 0), "\\d and %d", character);
+		ck_assert_msg(pattern_matches("\\s", value) == (isspace(character) != 0), "\\s and %d", character);
+		ck_assert_msg(pattern_matches("\\w", value) == (isalnum(character) || character == '_'), "\\w and %d",
+		    character);
+	}
+}
+END_TEST
+
 START_TEST(counts_characters_and_not_bytes)
 {
 	ck_assert(pattern_matches(".{3}", "äöü"));
@@ -98,7 +112,7 @@ START_TEST(names_each_mistake)
 		{ "a^", "at the beginning" }, { "a$b", "at the end" }, { "[a", "closing" }, { "[a-", "range" },
 		{ "[]", "empty" }, { "[^]", "empty" }, { "[z-a]", "reversed" }, { "[a-\\d]", "backslash" },
 		{ "[[:alpha:]]", "classes" }, { "\\b", "backslash" }, { "a\\", "backslash" }, { "a{", "braces" },
-		{ "a{,3}", "braces" }, { "a{3,2}", "braces" }, { "a{1025}", "1024" },
+		{ "a{3", "braces" }, { "a{,3}", "braces" }, { "a{3,2}", "braces" }, { "a{1025}", "1024" },
 		{ "a{99999999999999999999999}", "1024" }, { "", "empty" }, { "^$", "empty" }, { "a\tb", "control" },
 		{ "\xff", "control" } };
 
@@ -149,6 +163,7 @@ main(void)
 
 	tcase_set_timeout(tcase, 120);
 	tcase_add_test(tcase, agrees_with_regexec);
+	tcase_add_test(tcase, classes_agree_with_ctype);
 	tcase_add_test(tcase, counts_characters_and_not_bytes);
 	tcase_add_test(tcase, names_each_mistake);
 	tcase_add_test(tcase, finds_the_characters_of_a_pattern);
