@@ -76,6 +76,7 @@ begin_operation(const char *operation, const char *name)
 static enum backend_status
 serve_put(const char *name, const void *data, size_t len)
 {
+	ck_assert_str_ne(name, "");
 	if (!begin_operation("put", name))
 		return BACKEND_FAILED;
 	if (find_object(name))
@@ -228,7 +229,7 @@ timer_set(struct timer *timer, int64_t in_ms)
 
 /* ---- the session ---- */
 
-bool owns_backend = true;
+bool is_announced = true, owns_backend = true;
 char warnings[4096], cleanup_problem[512];
 struct health_counters health_counters;
 
@@ -236,7 +237,7 @@ struct health_counters health_counters;
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 /* clang-format off */
 const char *session_backend_id(const struct session *session) { return BACKEND_ID; }
-bool session_is_ready(const struct session *session) { return true; }
+bool session_is_ready(const struct session *session) { return is_announced; }
 json_t *session_list_spaces(const struct session *session) { return json_pack("{sb}", SPACE, true); }
 const char *session_name(const struct session *session) { return "s2"; }
 bool session_owns_backend(const struct session *session) { return owns_backend; }

@@ -283,11 +283,29 @@ START_TEST(setting_must_have_applied_for_a_day)
 	put_object(STAMP, "", DAY_S);
 	ck_assert(plan_expiry(KEEP_HISTORY_TIME).is_due);
 
+	put_object(FILE_OF("1/2027-01-02.0"), "", 0);
+	ck_assert(!plan_expiry(KEEP_HISTORY_TIME).is_due);
+
 	put_object("expiry/0", "", OLD_S);
 	ck_assert(!plan_expiry(KEEP_HISTORY_UNSET).is_due);
 	ck_assert_str_eq(list_objects("expiry/"), "");
 }
 END_TEST
+
+START_TEST(failure_to_note_the_setting_is_logged)
+{
+	put_object(FILE_OF("1/2027-01-02.0"), "", OLD_S);
+	put_status = backend_fail(BACKEND_FULL, "no space left");
+	run_one_cleanup();
+	ck_assert_ptr_nonnull(strstr(warnings, "cleanup: " SPACE ": no space left"));
+}
+END_TEST
+
+static void
+restore_file(void)
+{
+	put_object(FILE_OF("3/2027-01-03.0"), "", OLD_S);
+}
 
 START_TEST(file_that_is_restored_during_the_expiry_stays)
 {
@@ -298,8 +316,9 @@ START_TEST(file_that_is_restored_during_the_expiry_stays)
 	/* The loss of this day has not been published. */
 	put_object(FILE_OF("2/2027-01-03.0"), "", OLD_S);
 	put_object(FILE_OF("2/retried.0"), "", OLD_S);
+	act_before("remove", "/history/", restore_file);
 	ck_assert_int_eq(history_expiry_delete(&expiry), BACKEND_OK);
-	ck_assert_str_eq(list_objects("history/"), "2/2027-01-03.0 2/retried.0");
+	ck_assert_str_eq(list_objects("history/"), "2/2027-01-03.0 2/retried.0 3/2027-01-03.0");
 }
 END_TEST
 
@@ -442,6 +461,11 @@ START_TEST(only_the_first_working_instance_of_the_owner_deletes)
 	run_cleanups();
 	ck_assert(has_object(FILE_OF("1/2027-01-02.0")));
 	owns_backend = true;
+	is_announced = false; /* so another instance may be in charge */
+	run_cleanups();
+	ck_assert(has_object(FILE_OF("1/2027-01-02.0")));
+	is_announced = true;
+	put_object(STAMP, "", DAY_S);
 	run_cleanups();
 	ck_assert(!has_object(FILE_OF("1/2027-01-02.0")));
 }
@@ -537,6 +561,36 @@ START_TEST(files_of_distant_days_are_not_counted)
 }
 END_TEST
 
+START_TEST(oldest_day_of_the_longest_history_is_counted)
+{
+	write_znode(OP_SET, QUEUE, "{'v':1,'keep_history':316396800}"); /* 3662 days */
+	put_object(FILE_OF("1/2017-01-05.0"), "", 0);
+	run_cleanups();
+	remove_object(FILE_OF("1/2017-01-05.0"));
+	run_cleanups();
+	ck_assert_str_eq(list_losses(), "2017-01-05T00:00..2017-01-05T23:59");
+}
+END_TEST
+
+static void
+pass_midnight(void)
+{
+	ensemble_jump(ensemble, 16 * HOUR_MS);
+}
+
+/* The days that an inventory covers change during the comparison. */
+START_TEST(comparison_across_midnight)
+{
+	plant_counted_files();
+	remove_object(FILE_OF("1/2027-01-10.0"));
+	act_before("list", "/history/", pass_midnight);
+	run_cleanups();
+	ck_assert_str_eq(list_losses(), LOSS);
+	run_cleanups();
+	ck_assert_str_eq(list_losses(), LOSS);
+}
+END_TEST
+
 /* After a reset, the day of the reset has lost its files on purpose, and can then get and lose new ones. */
 START_TEST(day_of_a_reset_is_counted_again)
 {
@@ -571,6 +625,18 @@ START_TEST(restored_tree_is_noticed)
 	publish_mark();
 	run_cleanups();
 	ck_assert(has_mark());
+}
+END_TEST
+
+START_TEST(matching_backups_of_both_sides_are_no_loss)
+{
+	plant_counted_files();
+	run_cleanups();
+	update_record("{'compared':1}");
+	remove_object("compared/2");
+	put_object("compared/1", "", 0);
+	run_cleanups();
+	ck_assert_str_eq(list_losses(), "");
 }
 END_TEST
 
@@ -798,6 +864,73 @@ START_TEST(mark_is_not_published_for_another_space)
 }
 END_TEST
 
+static void
+refuse_segment_1(const struct zk_request *request)
+{
+	if (request->kind == REQ_GET && request->node.kind == NODE_RESULT && request->node.seg == 1)
+		client_mishap(library_client(), &(struct mishap){ MISHAP_REFUSED, RC_NOAUTH, -1 });
+}
+
+/* A pass publishes a mark after each batch of 16 segments. */
+START_TEST(mark_of_a_batch_stays_below_an_unreadable_result)
+{
+	for (int segment = 1; segment <= 17; segment++) {
+		make(QUEUE "/done/%d", "", segment);
+		create_result(segment, "bbbbbbbbbbbb");
+	}
+	on_send = refuse_segment_1;
+	run_first_pass();
+	ck_assert(has_object(FILE_OF("17/2027-01-14.0")));
+	ck_assert_int_lt(get_count(read_record(), "archived"), find_znode(QUEUE "/done/1/bbbbbbbbbbbb")->stat.czxid);
+}
+END_TEST
+
+START_TEST(history_begins_again_in_another_backend)
+{
+	update_record("{'archived_to':'dddddddddddddddd'}");
+	run_first_pass();
+	expect_complete_pass("2027-01-14.0");
+	ck_assert(has_prefix(get_string_or(read_record(), "history_since", ""), "2027-01-15T08:00"));
+}
+END_TEST
+
+/* A worker can create such a label, and its line would make every search fail. */
+START_TEST(label_without_a_retry_is_not_recorded)
+{
+	const struct task_id task = task_id_of("default", 0, "aaaaaaaaaaaa");
+	const struct node label = node_label(&task, LABEL_RETRIED);
+
+	make_record(&label, &(struct record){ .kind = REC_NONE });
+	run_first_pass();
+	expect_complete_pass("2027-01-14.0");
+}
+END_TEST
+
+START_TEST(first_pass_waits_for_the_space)
+{
+	write_znode(OP_SET, QUEUE "/storekeys", "{'v':1}");
+	run_first_pass();
+	ck_assert_int_eq(operations, 0);
+	update_record("{'id':'aaaaaaaaaaaaaaaa'}");
+	run_store(500);
+	expect_complete_pass("2027-01-14.0");
+	ck_assert(has_prefix(get_string_or(read_record(), "history_began", ""), "2027-01-15T08:00"));
+	ck_assert_ptr_null(get_string(read_record(), "history_since"));
+}
+END_TEST
+
+START_TEST(queue_without_a_history_is_not_recorded)
+{
+	write_znode(OP_SET, QUEUE, "{'v':1,'keep_history':864000,'deleted':true}");
+	run_first_pass();
+	for (int i = 0; i < COUNT(other_settings); i++) {
+		write_znode(OP_SET, QUEUE, other_settings[i]);
+		run_store(500);
+	}
+	ck_assert_str_eq(list_objects("history/"), "");
+}
+END_TEST
+
 START_TEST(no_fault_lets_the_mark_pass_a_result)
 {
 	create_result(0, "aaaaaaaaaaaa");
@@ -844,6 +977,7 @@ plant_retried_job(void)
 	put_records(FILE_OF("1/2027-01-10.0"),
 	    RECORD("1.ffffffffffff_1", "10", "") RECORD("1.oooooooooooo_1", "10", "")
 		RECORD("1.tttttttttttt", "10", ""));
+	put_records(FILE_OF("1/2027-01-10.9"), RECORD("1.ffffffffffff_2", "10", "")); /* it has no output */
 	put_records(FILE_OF("2/2027-01-10.0"),
 	    RECORD("2.oooooooooooo", "10", JOB("1", "")) RECORD("2.ffffffffffff", "10", JOB("1", "")));
 	put_records(FILE_OF("3/2027-01-14.0"),
@@ -876,7 +1010,7 @@ find_kept(const char *tokens, int setting)
 	return text;
 }
 
-#define TOKENS "ffffffffffff_1,oooooooooooo_1,tttttttttttt,nnnnnnnnnnnn"
+#define TOKENS "ffffffffffff_1,ffffffffffff_2,oooooooooooo_1,tttttttttttt,nnnnnnnnnnnn"
 #define KEPT "ffffffffffff_1,nnnnnnnnnnnn"
 
 START_TEST(unread_record_prevents_all_deletion)
@@ -919,11 +1053,32 @@ static const struct {
 	{ FILE_OF("2/2027-01-10.0") ".bak", "damaged\n", false },
 	{ "out/1", "", false },
 	/* A worker can write any result. */
+	{ FILE_OF("4/2027-01-14.0"), RECORD("4.xxxxxxxxxxxx", "14", JOB("4", ",'retry_of':'x'")), false },
 	{ FILE_OF("4/2027-01-14.0"), RECORD("4.xxxxxxxxxxxx", "14", JOB("4", ",'retry_of':'default.1.tttttttttttt'")),
 	    false },
 	{ FILE_OF("4/2027-01-14.0"), RECORD("4.xxxxxxxxxxxx", "14", JOB("4", ",'retry_of':'default.4.xxxxxxxxxxxx'")),
 	    false },
 };
+
+/* Readers follow a chain of retries up to the same length. */
+START_TEST(chain_of_retries_is_bounded)
+{
+	for (int i = 1; i <= RETRY_CHAIN_MAX + 1; i++) {
+		const char *day = i == 1 ? "14" : "10";
+		char *name = xasprintf(FILE_OF("%d/2027-01-%s.0"), i, day);
+		char *lines = xasprintf(RECORD("%d.%012d", "%s", JOB("%d", ",'retry_of':'default.%d.%012d'"))
+					    RECORD("%d.%012d_1", "10", ""),
+		    i, i, day, i, i + 1, i + 1, i, i);
+
+		put_records(name, lines);
+		free(name);
+		free(lines);
+	}
+	put_output("000000001000_1");
+	put_output("000000001001_1");
+	ck_assert_str_eq(find_kept("000000001000_1,000000001001_1", KEEP_HISTORY_TIME), "000000001000_1");
+}
+END_TEST
 
 START_TEST(damage_matters_only_if_the_file_is_needed)
 {
@@ -994,6 +1149,7 @@ main(void)
 	tcase_add_test(tcase, expired_labels_lose_no_records);
 	tcase_add_test(tcase, foreign_objects_stay);
 	tcase_add_test(tcase, setting_must_have_applied_for_a_day);
+	tcase_add_test(tcase, failure_to_note_the_setting_is_logged);
 	tcase_add_test(tcase, file_that_is_restored_during_the_expiry_stays);
 	tcase_add_test(tcase, setting_0_deletes_everything);
 	tcase_add_loop_test(tcase, expiry_ends_at_the_first_failure, 1, 11);
@@ -1004,8 +1160,11 @@ main(void)
 	tcase_add_test(tcase, expiry_leaves_a_new_queue_alone);
 	tcase_add_test(tcase, loss_is_reported_once_for_its_days);
 	tcase_add_test(tcase, files_of_distant_days_are_not_counted);
+	tcase_add_test(tcase, oldest_day_of_the_longest_history_is_counted);
+	tcase_add_test(tcase, comparison_across_midnight);
 	tcase_add_test(tcase, day_of_a_reset_is_counted_again);
 	tcase_add_test(tcase, restored_tree_is_noticed);
+	tcase_add_test(tcase, matching_backups_of_both_sides_are_no_loss);
 	tcase_add_test(tcase, failed_comparison_is_logged_and_repeated_later);
 	tcase_add_loop_test(tcase, work_of_another_instance_is_no_loss, 0, COUNT(rivals));
 	tcase_add_test(tcase, comparison_leaves_a_new_queue_alone);
@@ -1015,9 +1174,15 @@ main(void)
 	tcase_add_test(tcase, pass_does_not_restore_a_dropped_mark);
 	tcase_add_test(tcase, pass_from_before_a_restore_publishes_nothing);
 	tcase_add_test(tcase, mark_is_not_published_for_another_space);
+	tcase_add_test(tcase, mark_of_a_batch_stays_below_an_unreadable_result);
+	tcase_add_test(tcase, history_begins_again_in_another_backend);
+	tcase_add_test(tcase, label_without_a_retry_is_not_recorded);
+	tcase_add_test(tcase, first_pass_waits_for_the_space);
+	tcase_add_test(tcase, queue_without_a_history_is_not_recorded);
 	tcase_add_test(tcase, unread_record_prevents_all_deletion);
 	tcase_add_test(tcase, file_that_has_just_expired_keeps_nothing);
 	tcase_add_loop_test(tcase, damage_matters_only_if_the_file_is_needed, 0, COUNT(damages));
+	tcase_add_test(tcase, chain_of_retries_is_bounded);
 	tcase_add_test(tcase, horizon_covers_every_removal);
 
 	tcase = add_case(suite, "faults");

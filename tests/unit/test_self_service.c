@@ -441,7 +441,7 @@ START_TEST(one_change_at_a_time)
 	ck_assert_int_eq(status, 429);
 	status = 0;
 	expect_refusal("task.get", &step_1_refusals[0]);
-	request_start("");
+	serve_start(create_request("")); /* the body is optional */
 	answer("schedule.run", "'id':'" RUN "'");
 	expect_status(201, NULL);
 }
@@ -512,6 +512,7 @@ START_TEST(only_a_retry_of_the_same_job_is_shown)
 {
 	serve_own_run(create_request(""));
 	answer("task.get", ITEM(OWN "," RETRIED));
+	expect_members(pending.request, "'ids':['render.0.bbbbbbbbbbbb'],'literal_ids':true");
 	answer("task.get", retries[_i].retry);
 	expect_status(200, NULL);
 	expect_members(response, retries[_i].members);
@@ -634,6 +635,7 @@ static const struct {
 START_TEST(concealed_error_has_advice)
 {
 	request_start("");
+	expect_members(pending.request, "'queue':'render','name':'refund','restricted':true");
 	expect_refusal("schedule.run", &errors[_i].refusal);
 	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(response, "error"), "message"), errors[_i].advice));
 }

@@ -522,11 +522,13 @@ class Attacks(SelfServiceCase):
         invalid = (
             "admin/x read/* worker/x store/x render.read/x ../render/x render/ /x */x render/a*b render/a/b render/**"
         )
-        for entry in invalid.split() + ["render/" + "x" * 65]:
+        for entry in invalid.split() + ["render/" + "x" * 65, "render/" + "x" * 2000, "q" * 33 + "/x", "-q/x", "_q/x"]:
             self.set_entries(anna="render/refund," + entry)
             self.ask("anna", "/v1/start", status=401)
         check = ["--check-config", "--users-file=" + self.users_file]
         self.assertIn("grants nothing", self.run_as("bob", *check, program=self.cluster.program("zkq-web"), code=None))
+        self.set_entries(anna="render/refund,%s/x" % ("q" * 32))
+        self.ask("anna", "/v1/start")
         self.set_entries(anna=",".join("render/%s%d*" % ("x" * 63, number) for number in range(7)) + ",render/refund")
         self.assertEqual([job["name"] for job in self.ask("anna", "/v1/start")["items"]], ["refund"])
         self.set_entries()
