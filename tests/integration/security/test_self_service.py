@@ -462,6 +462,7 @@ class Attacks(SelfServiceCase):
             self.check_members()
             self.check_jobs()
             self.check_entries()
+            self.check_two_queues()
             self.assertEqual(self.list_tasks(), [])
             self.assertNotIn(SECRET, "".join(self.replies))
 
@@ -498,7 +499,8 @@ class Attacks(SelfServiceCase):
         longest = "s-" + "x" * 62
         self.store(refund2={"command": "true"}, **{longest: {"command": "true"}})
         self.ask("anna", job_path(longest))
-        self.ask("anna", job_path(longest + "x"), status=404)
+        for job in longest + "x", "s-%2A":
+            self.ask("anna", job_path(job), status=404)
         for job in (
             "private",
             "s-timed",
@@ -539,6 +541,16 @@ class Attacks(SelfServiceCase):
             ZKQ_URL="",
             ZKQ_ZK=self.cluster.environment["ZKQ_ZK"]
         )
+
+    def check_two_queues(self):
+        """The list is read with the access keys of both queues, but an entry covers only the jobs of its own."""
+        for job in "refund", "report":
+            self.run_as("both", "cron", "set", "-Q", "sales", job, "--at=never", "true")
+        self.set_entries(anna="render/refund,sales/report")
+        listed = [(job["queue"], job["name"]) for job in self.ask("anna", "/v1/start")["items"]]
+        self.assertEqual(listed, [("render", "refund"), ("sales", "report")])
+        self.ask("anna", "/v1/start/sales/refund", {}, 404)
+        self.set_entries()
 
     def check_changing_definition(self):
         """Each run has the command of the definition whose rules its values have passed."""
