@@ -230,7 +230,7 @@ timer_set(struct timer *timer, int64_t in_ms)
 /* ---- the session ---- */
 
 bool is_announced = true, owns_backend = true;
-char warnings[4096], cleanup_problem[512];
+char warnings[4096];
 struct health_counters health_counters;
 
 #pragma GCC diagnostic push
@@ -249,19 +249,10 @@ void http_receive(struct http_request *request, size_t max, http_received_fn *on
 char *http_take_body(struct http_request *request, size_t *len) { return NULL; }
 void usage_add(const char *space, int64_t bytes) {}
 bool usage_is_pending(const char *space) { return false; }
+void usage_publish(const char *space, const char *key, json_t *value) { json_decref(value); }
 void usage_set(const char *space, int64_t bytes) {}
 /* clang-format on */
 #pragma GCC diagnostic pop
-
-void
-usage_publish(const char *space, const char *key, json_t *value)
-{
-	(void)space;
-	if (strcmp(key, "cleanup_problem") == 0)
-		snprintf(cleanup_problem, sizeof cleanup_problem, "%s",
-		    json_is_string(value) ? json_string_value(value) : "");
-	json_decref(value);
-}
 
 static void
 on_log(void *context, enum log_level level, const char *line)

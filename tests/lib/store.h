@@ -30,7 +30,6 @@ const char *list_objects(const char *directory);
 
 extern bool is_announced, owns_backend; /* both are true at first */
 extern char warnings[4096];             /* the lines that the store has logged as warnings */
-extern char cleanup_problem[512];       /* as published for zkq doctor */
 
 /* Starts with a new fixture, an empty backend, and the record of SPACE in storekeys. Call it once in a process. */
 void start_store(void);

@@ -410,6 +410,35 @@ START_TEST(no_fault_deletes_early_or_unannounced)
 }
 END_TEST
 
+static void
+refuse_later_writes(const struct zk_request *request)
+{
+	if (request->kind == REQ_MULTI && requests_until_fault-- <= 0)
+		client_mishap(library_client(), &(struct mishap){ MISHAP_REFUSED, RC_NOAUTH, 0 });
+}
+
+/* The comparison and the expiry each write twice. */
+START_TEST(lasting_refusal_ends_the_cleanup)
+{
+	plant_expired_file();
+	requests_until_fault = _i;
+	on_send = refuse_later_writes;
+	run_one_cleanup();
+	ck_assert(has_object(FILE_OF("1/2027-01-02.0")));
+	ck_assert_ptr_nonnull(strstr(warnings, "cannot publish the state of the history"));
+}
+END_TEST
+
+START_TEST(cleanup_respects_the_day_for_corrections)
+{
+	plant_expired_file();
+	put_object(STAMP, "", DAY_S - 60);
+	run_cleanups();
+	ck_assert(has_object(FILE_OF("1/2027-01-02.0")));
+	ck_assert_ptr_null(get_string(read_record(), "history_since"));
+}
+END_TEST
+
 START_TEST(slow_clock_of_the_store_delays_the_expiry)
 {
 	plant_expired_file();
@@ -666,7 +695,7 @@ START_TEST(failed_comparison_is_logged_and_repeated_later)
 	ck_assert_ptr_null(strstr(warnings, "cleanup:"));
 
 	/* Other work does not bring the repetition forward. */
-	cleanup_check(SPACE);
+	cleanup_check("other.aaaaaaaaaaaaaaaa");
 	run_store(900);
 	ck_assert_str_eq(list_losses(), "");
 	run_store(1000);
@@ -781,6 +810,9 @@ expect_complete_pass(const char *files)
 {
 	ck_assert(!on_operation);
 	ck_assert_int_eq(get_count(read_record(), "archived"), find_znode(QUEUE "/done")->stat.mzxid);
+	ck_assert_int_eq(get_count(read_record(), "archived_in"), find_znode(QUEUE "/done")->stat.czxid);
+	ck_assert_int_eq(get_time(read_record(), "archived_at"), find_znode(QUEUE "/done")->stat.mtime_ms);
+	ck_assert_pstr_eq(get_string(read_record(), "archived_to"), BACKEND_ID);
 	ck_assert_str_eq(list_objects("history/0/"), files);
 }
 
@@ -864,24 +896,101 @@ START_TEST(mark_is_not_published_for_another_space)
 }
 END_TEST
 
+static enum rc read_failure;
+
 static void
 refuse_segment_1(const struct zk_request *request)
 {
 	if (request->kind == REQ_GET && request->node.kind == NODE_RESULT && request->node.seg == 1)
-		client_mishap(library_client(), &(struct mishap){ MISHAP_REFUSED, RC_NOAUTH, -1 });
+		client_mishap(library_client(), &(struct mishap){ MISHAP_REFUSED, read_failure, -1 });
 }
 
 /* A pass publishes a mark after each batch of 16 segments. */
-START_TEST(mark_of_a_batch_stays_below_an_unreadable_result)
+static void
+create_two_batches(void)
 {
 	for (int segment = 1; segment <= 17; segment++) {
 		make(QUEUE "/done/%d", "", segment);
 		create_result(segment, "bbbbbbbbbbbb");
 	}
+}
+
+static void
+drop_mark_of_batch(void)
+{
+	/* The leader begins a gap at the time of the last complete pass. */
+	ck_assert_ptr_null(get_string(read_record(), "archived_at"));
+	ck_assert_int_ge(get_count(read_record(), "archived"), find_znode(QUEUE "/done/15")->stat.pzxid);
+	drop_mark();
+}
+
+START_TEST(pass_does_not_restore_the_dropped_mark_of_a_batch)
+{
+	update_record("{'archived':0}");
+	create_two_batches();
+	act_before("put", "/history/17/", drop_mark_of_batch);
+	run_first_pass();
+	run_store(1000);
+	expect_complete_pass("2027-01-14.0");
+}
+END_TEST
+
+static void
+overtake_pass(void)
+{
+	request_pass();
+	publish_mark();
+}
+
+START_TEST(slower_instance_does_not_lower_the_mark)
+{
+	act_before("put", "/history/", overtake_pass);
+	run_first_pass();
+	ck_assert(!on_operation);
+	ck_assert_ptr_null(get_string(read_record(), "archived_at")); /* no further pass was needed */
+	ck_assert_int_eq(get_count(read_record(), "archived"), find_znode(QUEUE "/done")->stat.mzxid);
+}
+END_TEST
+
+START_TEST(mark_of_a_batch_stays_below_an_unreadable_result)
+{
+	create_two_batches();
+	read_failure = RC_NOAUTH;
 	on_send = refuse_segment_1;
 	run_first_pass();
 	ck_assert(has_object(FILE_OF("17/2027-01-14.0")));
 	ck_assert_int_lt(get_count(read_record(), "archived"), find_znode(QUEUE "/done/1/bbbbbbbbbbbb")->stat.czxid);
+	ck_assert_str_eq(list_losses(), "");
+}
+END_TEST
+
+START_TEST(result_that_is_removed_during_a_pass_is_no_loss)
+{
+	create_two_batches();
+	read_failure = RC_NONODE;
+	on_send = refuse_segment_1;
+	run_first_pass();
+	expect_complete_pass("2027-01-14.0");
+	ck_assert_str_eq(list_losses(), "");
+}
+END_TEST
+
+START_TEST(mark_stays_below_a_batch_that_has_failed)
+{
+	create_two_batches();
+	failing_operation = 1;
+	run_first_pass();
+	run_store(1000);
+	expect_complete_pass("2027-01-14.0");
+}
+END_TEST
+
+START_TEST(refused_mark_is_not_repeated_at_once)
+{
+	on_send = refuse_later_writes;
+	run_first_pass();
+	ck_assert_int_eq(writes_sent, 1);
+	ck_assert_ptr_nonnull(strstr(warnings, "trying again in 0.5 s"));
 }
 END_TEST
 
@@ -906,12 +1015,25 @@ START_TEST(label_without_a_retry_is_not_recorded)
 }
 END_TEST
 
+/* Without this member, the leader deletes results while the first pass is still copying them. */
+static void
+expect_waiting_leader(void)
+{
+	ck_assert_pstr_eq(get_string(read_record(), "archived_to"), BACKEND_ID);
+}
+
 START_TEST(first_pass_waits_for_the_space)
 {
 	write_znode(OP_SET, QUEUE "/storekeys", "{'v':1}");
 	run_first_pass();
 	ck_assert_int_eq(operations, 0);
 	update_record("{'id':'aaaaaaaaaaaaaaaa'}");
+	act_before("put", "/history/", expect_waiting_leader);
+	run_store(500);
+	expect_complete_pass("2027-01-14.0");
+
+	ensemble_jump(ensemble, HOUR_MS);
+	request_pass();
 	run_store(500);
 	expect_complete_pass("2027-01-14.0");
 	ck_assert(has_prefix(get_string_or(read_record(), "history_began", ""), "2027-01-15T08:00"));
@@ -983,7 +1105,11 @@ plant_retried_job(void)
 	put_records(FILE_OF("3/2027-01-14.0"),
 	    RECORD("3.rrrrrrrrrrrr", "14", JOB("3", ",'retry_of':'default.2.ffffffffffff'"))
 		RECORD("3.nnnnnnnnnnnn", "14", ""));
+	/* This member has ended on the day on which --keep begins, but before that time. */
+	put_records(FILE_OF("1/2027-01-14.0"),
+	    RECORD("1.ffffffffffff_3", "14", ",'attempt':1,'ended':'2027-01-14T07:00:00Z'"));
 	put_output("ffffffffffff_1");
+	put_output("ffffffffffff_3");
 	put_output("oooooooooooo_1");
 	put_output("tttttttttttt");
 	put_output("nnnnnnnnnnnn");
@@ -1010,8 +1136,8 @@ find_kept(const char *tokens, int setting)
 	return text;
 }
 
-#define TOKENS "ffffffffffff_1,ffffffffffff_2,oooooooooooo_1,tttttttttttt,nnnnnnnnnnnn"
-#define KEPT "ffffffffffff_1,nnnnnnnnnnnn"
+#define TOKENS "ffffffffffff_1,ffffffffffff_2,ffffffffffff_3,oooooooooooo_1,tttttttttttt,nnnnnnnnnnnn"
+#define KEPT "ffffffffffff_1,ffffffffffff_3,nnnnnnnnnnnn"
 
 START_TEST(unread_record_prevents_all_deletion)
 {
@@ -1153,6 +1279,8 @@ main(void)
 	tcase_add_test(tcase, file_that_is_restored_during_the_expiry_stays);
 	tcase_add_test(tcase, setting_0_deletes_everything);
 	tcase_add_loop_test(tcase, expiry_ends_at_the_first_failure, 1, 11);
+	tcase_add_loop_test(tcase, lasting_refusal_ends_the_cleanup, 0, 4);
+	tcase_add_test(tcase, cleanup_respects_the_day_for_corrections);
 	tcase_add_test(tcase, slow_clock_of_the_store_delays_the_expiry);
 	tcase_add_test(tcase, longer_keep_time_keeps_the_history);
 	tcase_add_test(tcase, start_of_the_history_never_goes_back);
@@ -1174,7 +1302,12 @@ main(void)
 	tcase_add_test(tcase, pass_does_not_restore_a_dropped_mark);
 	tcase_add_test(tcase, pass_from_before_a_restore_publishes_nothing);
 	tcase_add_test(tcase, mark_is_not_published_for_another_space);
+	tcase_add_test(tcase, pass_does_not_restore_the_dropped_mark_of_a_batch);
+	tcase_add_test(tcase, slower_instance_does_not_lower_the_mark);
 	tcase_add_test(tcase, mark_of_a_batch_stays_below_an_unreadable_result);
+	tcase_add_test(tcase, result_that_is_removed_during_a_pass_is_no_loss);
+	tcase_add_test(tcase, mark_stays_below_a_batch_that_has_failed);
+	tcase_add_test(tcase, refused_mark_is_not_repeated_at_once);
 	tcase_add_test(tcase, history_begins_again_in_another_backend);
 	tcase_add_test(tcase, label_without_a_retry_is_not_recorded);
 	tcase_add_test(tcase, first_pass_waits_for_the_space);
