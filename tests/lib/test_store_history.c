@@ -439,6 +439,22 @@ START_TEST(cleanup_respects_the_day_for_corrections)
 }
 END_TEST
 
+START_TEST(deleted_history_is_recorded_again_later)
+{
+	put_object(FILE_OF("1/2027-01-15.0"), "", 0);
+	run_cleanups();
+	write_znode(OP_SET, QUEUE, "{'v':1,'retain_age':864000,'keep_history':0}");
+	put_object("expiry/0", "", DAY_S);
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "");
+	ck_assert(!has_mark());
+
+	write_znode(OP_SET, QUEUE, "{'v':1,'keep_history':864000}");
+	run_cleanups();
+	ck_assert_str_eq(list_losses(), "");
+}
+END_TEST
+
 START_TEST(slow_clock_of_the_store_delays_the_expiry)
 {
 	plant_expired_file();
@@ -1139,6 +1155,52 @@ find_kept(const char *tokens, int setting)
 #define TOKENS "ffffffffffff_1,ffffffffffff_2,ffffffffffff_3,oooooooooooo_1,tttttttttttt,nnnnnnnnnnnn"
 #define KEPT "ffffffffffff_1,ffffffffffff_3,nnnnnnnnnnnn"
 
+#define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+
+START_TEST(record_without_output_keeps_its_returned_files)
+{
+	struct references references = { .has_queue = true, .keep_ms = DAY_S * 1000, .began_ms = link_wall_ms() };
+
+	put_records(FILE_OF("1/2027-01-14.0"),
+	    RECORD("1.nnnnnnnnnnnn", "14", ",'attempt':1,'files_bytes':1,'files_sha256':'" DIGEST "'"));
+	put_object("in/01/" DIGEST, "", OLD_S);
+	ck_assert_int_eq(history_references_add(SPACE, &references, 0), BACKEND_OK);
+	ck_assert(name_set_has(&references.inputs, DIGEST, strlen(DIGEST)));
+	references_free(&references);
+}
+END_TEST
+
+/* Failures stay in ZooKeeper for longer than the members that have succeeded. Both jobs here are old. */
+START_TEST(earlier_try_may_be_only_in_zookeeper)
+{
+	const struct job_place part = { .seg = 1 };
+	const struct job_reference jobs[] = { { "ffffffffffff", false, { .parts = &part, .part_count = 1 } },
+		{ "oooooooooooo", false, { .parts = &part, .part_count = 1 } } };
+	struct references references = { .has_queue = true,
+		.keep_ms = DAY_S * 1000,
+		.began_ms = link_wall_ms(),
+		.jobs = xmemdup(jobs, sizeof jobs),
+		.job_count = COUNT(jobs) };
+
+	plant_retried_job();
+	remove_object(FILE_OF("2/2027-01-10.0"));
+	ck_assert_int_eq(history_references_add(SPACE, &references, 0), BACKEND_OK);
+	ck_assert(name_set_has(&references.ended, "ffffffffffff_1", TOKEN_LEN + 2));
+	ck_assert(!name_set_has(&references.ended, "oooooooooooo_1", TOKEN_LEN + 2));
+	references_free(&references);
+}
+END_TEST
+
+START_TEST(records_of_a_deleted_queue_keep_nothing)
+{
+	struct references references = { .keep_history.state = KEEP_HISTORY_NONE };
+
+	plant_retried_job();
+	ck_assert_int_eq(history_references_add(SPACE, &references, 0), BACKEND_OK);
+	ck_assert_int_eq(references.ended.count, 0);
+}
+END_TEST
+
 START_TEST(unread_record_prevents_all_deletion)
 {
 	plant_retried_job();
@@ -1281,6 +1343,7 @@ main(void)
 	tcase_add_loop_test(tcase, expiry_ends_at_the_first_failure, 1, 11);
 	tcase_add_loop_test(tcase, lasting_refusal_ends_the_cleanup, 0, 4);
 	tcase_add_test(tcase, cleanup_respects_the_day_for_corrections);
+	tcase_add_test(tcase, deleted_history_is_recorded_again_later);
 	tcase_add_test(tcase, slow_clock_of_the_store_delays_the_expiry);
 	tcase_add_test(tcase, longer_keep_time_keeps_the_history);
 	tcase_add_test(tcase, start_of_the_history_never_goes_back);
@@ -1312,6 +1375,9 @@ main(void)
 	tcase_add_test(tcase, label_without_a_retry_is_not_recorded);
 	tcase_add_test(tcase, first_pass_waits_for_the_space);
 	tcase_add_test(tcase, queue_without_a_history_is_not_recorded);
+	tcase_add_test(tcase, record_without_output_keeps_its_returned_files);
+	tcase_add_test(tcase, earlier_try_may_be_only_in_zookeeper);
+	tcase_add_test(tcase, records_of_a_deleted_queue_keep_nothing);
 	tcase_add_test(tcase, unread_record_prevents_all_deletion);
 	tcase_add_test(tcase, file_that_has_just_expired_keeps_nothing);
 	tcase_add_loop_test(tcase, damage_matters_only_if_the_file_is_needed, 0, COUNT(damages));
