@@ -167,7 +167,12 @@ link_run(void *context)
 	const struct zk *zk = link_zk(driver->link);
 
 	link_dispatch(driver->link);
-	if (zk_refusal(zk) != driver->refusal)
+	const bool has_other_root = zk_root_state(zk) != ZK_ROOT_USABLE;
+
+	if (has_other_root && !driver->has_other_root)
+		log_error("tree %s: refused: it " ZK_OTHER_ROOT_MESSAGE, daemon_options.root);
+	driver->has_other_root = has_other_root;
+	if (!has_other_root && zk_refusal(zk) != driver->refusal)
 		log_refusal(driver->refusal = zk_refusal(zk));
 	/*
 	 * Also report the keys if the tree no longer lists ours (TREE_LOCKED): a worker whose own access key was

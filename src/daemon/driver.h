@@ -49,6 +49,7 @@ struct driver {
 	bool ending; /* driver_end() was called; no further steps run */
 	int exit_code;
 	enum tree_trust refusal; /* the last logged reason for refusing the tree; see zk_refusal() */
+	bool has_other_root;     /* as last logged; see zk_root_state() */
 	int logged_rejection;    /* the last logged code of zk_last_rejection() */
 };
 

@@ -245,6 +245,8 @@ acl_read_keys(struct keys *keys, const char *data, size_t len, const char *auth)
 	if (!record_decode(&arena, REC_ROOT, data, len, &record, &why))
 		record.root = (struct rec_root){ .format = record_tree_format(&arena, data, len) };
 	acl_load_keys(keys, &record.root, auth);
+	/* The record of an unfinished import has no format, but the hash of the export in place of a cluster. */
+	keys->is_foreign = !record.root.format && !record.root.cluster;
 	arena_free(&arena);
 }
 

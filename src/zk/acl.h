@@ -26,9 +26,10 @@ struct access_key {
 
 /* The access keys of a tree, as listed in the record of its root znode. */
 struct keys {
-	int format; /* tree format version; 0 = no tree, or one that is being imported */
-	int count;  /* 0 = the root lists no access keys */
-	bool open;  /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
+	int format;      /* tree format version; 0 = no tree, or one that is being imported */
+	bool is_foreign; /* the root exists, but its data is no record of zkq */
+	int count;       /* 0 = the root lists no access keys */
+	bool open;       /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
 	struct access_key *list; /* the admin keys come first; keys with the same name are sorted newest first */
 	bool closing;            /* "zkq admin secure" is in progress, so the tree still counts as unprotected */
 	int64_t restored_ms;     /* as in struct rec_root */
@@ -48,7 +49,10 @@ struct keys {
  * process, one "digest:NAME:SECRET" per line.
  */
 void acl_load_keys(struct keys *keys, const struct rec_root *root, const char *auth);
-/* Like acl_load_keys(), from the len bytes of a root znode's data. An invalid record yields no access keys. */
+/*
+ * Like acl_load_keys(), from the len bytes of a root znode's data. An invalid record yields no access keys. Also sets
+ * is_foreign.
+ */
 void acl_read_keys(struct keys *keys, const char *data, size_t len, const char *auth);
 /* Frees the memory of keys, and sets it to zero. */
 void acl_free_keys(struct keys *keys);

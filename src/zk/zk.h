@@ -25,8 +25,11 @@
 #include "zk/trust.h"
 
 #define ZK_SASL_MESSAGE \
-	"the ZooKeeper ensemble requires SASL (Kerberos) or another authentication that this client lacks " \
-	"(enforce.auth.enabled, sessionRequireClientSASLAuth): " KERBEROS_ADVICE
+	"the ZooKeeper ensemble requires SASL or another authentication that this client lacks " \
+	"(enforce.auth.enabled, sessionRequireClientSASLAuth). zkq supports Kerberos, but not DIGEST-MD5: " KERBEROS_ADVICE
+/* Follows the path of a root for which zk_root_state() is not ZK_ROOT_USABLE. */
+#define ZK_OTHER_ROOT_MESSAGE \
+	"exists, but is not a zkq tree, and may belong to another application; choose another root (--root, ZKQ_ROOT)"
 #define ZK_FOREIGN_MESSAGE \
 	"the tree is not sealed with your access key, so another client may have created it; if it is yours, run " \
 	"\"zkq admin secure\", otherwise delete it and run \"zkq admin init\""
@@ -191,6 +194,18 @@ bool zk_may_check_znodes(const struct zk *zk);
  * to such a tree are never sent, so the owner must check this and give up.
  */
 int zk_other_format(const struct zk *zk);
+
+enum zk_root {
+	ZK_ROOT_USABLE, /* it has a record of zkq, is missing or unreadable, or has not been read yet */
+	ZK_ROOT_EMPTY,  /* it has neither data nor children */
+	ZK_ROOT_FOREIGN /* it has other data, or only children */
+};
+
+/*
+ * Returns whether the root may belong to another application. Unless it is usable, transactions below it fail with
+ * RC_NOTSENT, so the owner must check this, and report it instead of zk_refusal().
+ */
+enum zk_root zk_root_state(const struct zk *zk);
 
 /* Returns a static text explaining why there is no connection, or NULL if connected or if the cause is unknown. */
 const char *zk_connect_error(const struct zk *zk);

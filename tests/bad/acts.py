@@ -468,7 +468,7 @@ def no_parent(place):
 
 def foreign_root(place):
     place.client.create("/foreign", b"something else")
-    dispatcher_at(place, "/foreign", "the root znode does not belong to zkq; choose another root")
+    dispatcher_at(place, "/foreign", "may belong to another application; choose another root")
 
 
 def newer_format(place):

@@ -185,6 +185,7 @@ EXTRA_DIST += \
 	%D%/security/test_acls.py \
 	%D%/security/test_authors.py \
 	%D%/security/test_confinement.py \
+	%D%/security/test_foreign_root.py \
 	%D%/security/test_forgery.py \
 	%D%/security/test_hostile_data.py \
 	%D%/security/test_key_files.py \

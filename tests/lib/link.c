@@ -291,6 +291,13 @@ acl_probe_servers(const char *hosts, const char *root)
 
 int other_format;
 
+enum zk_root
+zk_root_state(const struct zk *zk)
+{
+	(void)zk;
+	return ZK_ROOT_USABLE;
+}
+
 int
 zk_other_format(const struct zk *zk)
 {

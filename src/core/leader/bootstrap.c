@@ -77,10 +77,8 @@ handle_root_reply(struct dispatcher *d, const struct zk_reply *reply)
 		d->logged_boot_error = RC_OK;
 		return true;
 	}
-	if (reply->rc == RC_OK && reply->bad)
-		plan_note(d->plan, NOTE_ERROR,
-		    "tree: the root znode does not belong to zkq; choose another root, or delete that znode");
-	else if (reply->rc == RC_OK && reply->record.root.format == 0)
+	/* The driver reports a root that has no record of zkq, and refuses the creates below it. */
+	if (reply->rc == RC_OK && !reply->bad && reply->record.root.format == 0 && reply->record.root.cluster)
 		plan_note(d->plan, NOTE_WARNING,
 		    "tree: an import has not finished; waiting. If it was interrupted, run the same import again");
 	retry_later(d);

@@ -370,4 +370,5 @@ const struct method method_cluster_doctor = {
 	.reads = true,
 	.items = true,
 	.offline = true,
+	.any_root = true,
 };

@@ -256,6 +256,12 @@ current_deadline_ms(const struct zkq_call *call)
 	return call->deadline_ms + call->grace_ms;
 }
 
+bool
+call_refuses_root(const struct zkq_call *call)
+{
+	return call->handle->root_state != ZK_ROOT_USABLE && !call->any_root;
+}
+
 int
 call_check(const struct zkq_call *call)
 {
@@ -263,6 +269,8 @@ call_check(const struct zkq_call *call)
 
 	if (call->failure)
 		return call->failure;
+	if (call_refuses_root(call))
+		return ZKQ_ENOTREE;
 	if (handle->broken)
 		return handle->broken;
 	if (call->cancelled || handle->closing)

@@ -45,6 +45,7 @@ struct zkq_call {
 	int64_t grace_ms;    /* while there is a connection, the call times out this much later */
 	bool reads;          /* the call changes nothing; see struct method */
 	bool reads_history;  /* lookups may find records of the history; see struct method */
+	bool any_root;       /* see struct method */
 	bool queue_deleting; /* submit_tasks() has got ZKQ_ENOQUEUE for a queue that is still being deleted */
 	/* the transactions that call_read() and call_send() have sent */
 	enum {
@@ -138,6 +139,8 @@ void call_count_snapshot(struct zkq_call *call, int64_t bytes);
 int call_sleep(struct zkq_call *call, int64_t ms);
 /* Waits briefly for another call of the handle. While there is a connection, this does not use up the timeout. */
 int call_wait_turn(struct zkq_call *call);
+/* Returns whether the call must fail with ZKQ_ENOTREE, because the root has no record of zkq. */
+bool call_refuses_root(const struct zkq_call *call);
 /* Returns the error that call_wait() would return now. Use it before starting work that cannot be taken back. */
 int call_check(const struct zkq_call *call);
 /* Returns ZKQ_EUNKNOWN if error is a timeout or an outage that hides whether a write was applied; otherwise error. */

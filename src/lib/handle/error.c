@@ -261,6 +261,23 @@ error_put_suggestion(json_t *error, const struct nearest *nearest, const char *n
 		put_format(error, "hint", "see 'zkq %s list'", noun);
 }
 
+/* An empty znode can also be another application's, such as a list of servers of which none is up. */
+static void
+explain_other_root(const struct zkq *handle, json_t *error)
+{
+	const char *root = handle->relative_root;
+
+	put_string(error, "message", zkq_strerror(ZKQ_ENOTREE));
+	if (handle->root_state == ZK_ROOT_FOREIGN)
+		put_format(error, "hint", "%s " ZK_OTHER_ROOT_MESSAGE, root);
+	else
+		put_format(error, "hint",
+		    "%s exists and is empty, but zkq must create its root itself. If that znode belongs to another "
+		    "application, choose another root. If it was made for zkq, use it as the parent: zkq admin init --zk %s "
+		    "--root %s/zkq",
+		    root, handle->connect_string, root);
+}
+
 json_t *
 error_object(const struct zkq *handle, int error)
 {
@@ -275,6 +292,8 @@ error_object(const struct zkq *handle, int error)
 		put_format(object, "message", OTHER_FORMAT_MESSAGE("the tree at", handle->root, format));
 	else if (error == ZKQ_ENOAUTH)
 		error_put_missing_key(handle, object, link_missing_key(handle->link));
+	else if ((error == ZKQ_ENOTREE || error == ZKQ_EFOREIGN) && handle->root_state != ZK_ROOT_USABLE)
+		explain_other_root(handle, object);
 	else if (error == ZKQ_ENOTREE)
 		put_format(object, "hint", "create it with zkq admin init --zk %s%s%s", handle->connect_string,
 		    default_root ? "" : " --root ", default_root ? "" : handle->relative_root);

@@ -54,6 +54,7 @@ struct zkq {
 	bool kerberos_failed;                    /* the last attempt to open a session has failed because of Kerberos */
 	char connect_error[KERBEROS_ERROR_SIZE]; /* why there is no connection, if that is known */
 	int broken;                              /* the error for a tree that the handle refuses to use, or 0 */
+	enum zk_root root_state;                 /* as of the last reply */
 	struct zkq_call *any_tree_call;          /* see call_accept_any_tree() */
 	unsigned keys_generation;                /* of the access keys under which the cache was filled */
 

@@ -46,6 +46,10 @@ check_tree(struct zkq *handle)
 		loop_notify_watchers(handle);
 	}
 
+	if (zk_root_state(zk) != handle->root_state) {
+		handle->root_state = zk_root_state(zk);
+		loop_wake_all(handle);
+	}
 	if (handle->broken)
 		return;
 	if (format) {
@@ -54,7 +58,7 @@ check_tree(struct zkq *handle)
 		handle->broken = ZKQ_ESASL;
 	} else if (refusal != TREE_UNCHECKED) {
 		handle->broken = refusal == TREE_LOCKED ? ZKQ_ENOAUTH : ZKQ_EFOREIGN;
-	} else if (zk_trust(zk) == TREE_OPEN && handle->on_open_tree) {
+	} else if (zk_trust(zk) == TREE_OPEN && handle->on_open_tree && handle->root_state == ZK_ROOT_USABLE) {
 		handle->on_open_tree(handle->root);
 		handle->on_open_tree = NULL;
 	}

@@ -124,6 +124,12 @@ run_call(struct zkq_call *call)
 
 	if (call->method)
 		error = call_outcome(call, run_method(call));
+	/* Without an access key, a method can get all its replies together with that of the root, and never wait again. */
+	if (call->method && !call->method->offline && call_refuses_root(call)) {
+		json_object_clear(call->error);
+		json_array_clear(call->items);
+		error = ZKQ_ENOTREE;
+	}
 	if (call->failure) {
 		const bool changed_nothing = call->reads || get_bool(call->request, "dry_run");
 
@@ -182,7 +188,8 @@ method_start(struct zkq *handle, const struct method *method, json_t *request, z
 		.error = json_object(),
 		.items = json_array(),
 		.reads = method && method->reads,
-		.reads_history = method && method->history };
+		.reads_history = method && method->history,
+		.any_root = method && method->any_root };
 	call->timeout_ms = find_queue_timeout(call);
 	call_start(call);
 	return call;

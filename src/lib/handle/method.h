@@ -50,6 +50,7 @@ struct method {
 	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
 	bool local;     /* runs in the caller's process even with a URL, as all that use paths or descriptors must */
 	bool admin;     /* works on the whole tree; cluster.watch refuses it, and so does api/forward.c by default */
+	bool any_root;  /* also runs if the root has no record of zkq, and examines it itself */
 	bool uncached;  /* never reads through the cache of the handle, because it sets watches of its own */
 	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
 	/*

@@ -117,4 +117,5 @@ const struct method method_admin_export = {
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
 	.admin = true,
+	.any_root = true,
 };

@@ -278,4 +278,5 @@ const struct method method_admin_fsck = {
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
 	.admin = true,
+	.any_root = true,
 };

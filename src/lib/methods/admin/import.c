@@ -195,8 +195,11 @@ read_target(struct import *import, enum target_state *found)
 	int error = fetch(import, REQ_LIST, "");
 
 	*found = import->reply.rc == RC_NONODE ? FOUND_NOTHING : FOUND_EMPTY;
-	if (error != ZKQ_OK || *found == FOUND_NOTHING || (import->reply.rc == RC_OK && !import->reply.child_count))
+	if (error != ZKQ_OK || *found == FOUND_NOTHING)
 		return error;
+	/* An import that was interrupted at once has left its mark, and no children. */
+	if (import->reply.rc == RC_OK && !import->reply.child_count && !import->reply.stat.length)
+		return ZKQ_OK;
 	if (import->reply.rc == RC_OK)
 		error = fetch(import, REQ_GET, "");
 	if (error != ZKQ_OK)
@@ -205,7 +208,7 @@ read_target(struct import *import, enum target_state *found)
 		return error_of_rc(import->reply.rc);
 
 	*found = FOUND_BEGUN;
-	if (!decode_reply(import, REC_ROOT, &record))
+	if (!decode_reply(import, REC_ROOT, &record) || (!record.root.format && !record.root.cluster))
 		return refuse_target(import, "the znode exists and is not a zkq tree; choose another root");
 	if (record.root.format)
 		return refuse_target(import, "a tree already exists; choose another root");
@@ -560,4 +563,5 @@ const struct method method_admin_import = {
 	.run = import_tree,
 	.timeout_ms = TREE_TIMEOUT_MS,
 	.admin = true,
+	.any_root = true,
 };

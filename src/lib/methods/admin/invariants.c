@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "lib/handle/handle.h"
 
 /*
  * Returns whether the znode belongs to a deleted queue. Such znodes are removed in any order, so no invariant applies
@@ -241,11 +242,38 @@ find_deleted_queues(struct inspection *state)
 	arena_free(&arena);
 }
 
+/*
+ * Reports a root without a record of zkq, and returns whether it has done so. Nothing else shows whose znodes these
+ * are, so no other finding may propose to change them.
+ */
+static bool
+report_foreign_root(const struct inspection *state)
+{
+	const struct tree *tree = state->tree;
+	struct keys keys = { 0 };
+
+	for (int i = 0; i < tree->count; i++)
+		if (tree->list[i].known && tree->list[i].node.kind == NODE_ROOT)
+			acl_read_keys(&keys, tree->list[i].data, tree->list[i].len, "");
+
+	const bool is_foreign = keys.is_foreign;
+
+	acl_free_keys(&keys);
+	if (is_foreign)
+		violation_add(state, VIOLATION_INVALID_RECORD, tree->handle->root,
+		    "cannot be read: the record of zkq is missing or damaged, so nothing below it is checked",
+		    "if this root belongs to another application, choose another one. If it is a zkq tree, stop all "
+		    "daemons, export it, and import it below another root");
+	return is_foreign;
+}
+
 static void
 check_all(struct inspection *state)
 {
 	const struct tree *tree = state->tree;
 
+	if (report_foreign_root(state))
+		return;
 	find_deleted_queues(state);
 	for (int i = 0; i < tree->count; i++)
 		if (tree->list[i].known && !is_of_deleted_queue(state, &tree->list[i].node))

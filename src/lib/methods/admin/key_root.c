@@ -400,6 +400,41 @@ make_parents(struct sweep *sweep)
 	return error;
 }
 
+/* ZooKeeper checks the permission to create a znode before its existence, so the root may exist after all. */
+static int
+explain_refused_creation(struct sweep *sweep)
+{
+	const struct zkq *handle = sweep->handle;
+	char *path = arena_string(&sweep->call->arena, handle->root);
+
+	for (;;) {
+		const int error =
+		    send_request(sweep, &(struct raw_request){ .kind = REQ_EXISTS, .path = *path ? path : "/" });
+
+		if (error != ZKQ_OK)
+			return error;
+		if (sweep->reply.rc != RC_NONODE || !*path)
+			break;
+		*strrchr(path, '/') = '\0';
+	}
+	if (strcmp(path, handle->root) == 0)
+		return ZKQ_EEXIST;
+	if (strlen(path) < strlen(handle->chroot))
+		return call_fail(sweep->call, ZKQ_ENOAUTH,
+		    "cannot create the chroot %s: permission denied; ask the owner of %s to create it", handle->chroot,
+		    *path ? path : "/");
+
+	const char *parent = path + strlen(handle->chroot);
+
+	put_format(sweep->call->error, "hint",
+	    "ask its owner to run 'create %s/zkq-parent \"\" world:anyone:cr' in zkCli.sh, and then run: zkq admin init "
+	    "--zk %s --root %s/zkq-parent/zkq",
+	    parent, handle->connect_string, parent);
+	return call_fail(sweep->call, ZKQ_ENOAUTH,
+	    "cannot create %s: the ACL of %s does not let zkq create znodes there", handle->relative_root,
+	    *parent ? parent : "/");
+}
+
 int
 key_root_make_tree(struct sweep *sweep)
 {
@@ -435,6 +470,8 @@ key_root_make_tree(struct sweep *sweep)
 	error = send_request(sweep, &request);
 	if (error != ZKQ_OK)
 		return error;
+	if (sweep->reply.rc == RC_NOAUTH || sweep->reply.rc == RC_NONODE)
+		return explain_refused_creation(sweep);
 	if (sweep->reply.rc != RC_OK)
 		return sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->reply.rc);
 
