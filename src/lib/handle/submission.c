@@ -37,7 +37,8 @@ submissions_step(struct zkq *handle, const struct core_event *event)
 	 * While the handle refuses the tree, the submitter must not use a reply. The handle may recover, so pass the
 	 * reply as lost instead of dropping it, or the submitter would wait forever.
 	 */
-	if (handle->broken && event->kind == EV_REPLY && event->reply.rc != RC_NOTSENT) {
+	if ((handle->broken || handle->root_state != ZK_ROOT_USABLE) && event->kind == EV_REPLY &&
+	    event->reply.rc != RC_NOTSENT) {
 		lost = *event;
 		lost.reply.rc = RC_UNKNOWN;
 		lost.reply.refused = NO_OP;
