@@ -215,6 +215,12 @@ START_TEST(added_variable_does_not_hide_a_worker_in_common)
 	failed = run_until(ON("'w3'"), STATE_FAILED);
 	end_run(retry(run_until(ON("'w3'"), STATE_FAILED), CHANGE("'DEBUG':'1'")), STATE_DONE);
 	check_answer(try_retry(failed, ""), SUCCEEDED);
+
+	failed = run_until(ENV("'ORDER':'7'") ON("'w1','w2'"), STATE_FAILED);
+	end_run(retry(run_until(ENV("'ORDER':'8'") ON("'w2'"), STATE_FAILED), CHANGE("'DEBUG':'1'")), STATE_DONE);
+	check_answer(try_retry(failed, DRY_RUN), ACCEPTED);
+	end_run(retry(run_until(ENV("'ORDER':'7'") ON("'w2'"), STATE_FAILED), CHANGE("'DEBUG':'1'")), STATE_DONE);
+	check_answer(try_retry(failed, ""), "started again with the same values on w2");
 }
 END_TEST
 
