@@ -300,15 +300,28 @@ restrict_task(const struct spawn *spawn)
  * Without this, the kernel kills the largest process, which is often a database server. The value does not reach our
  * parent, although we share its memory, because the kernel exempts a child of vfork(2). A parent that is neither root
  * nor dumpable has no access to the file.
+ *
+ * A write with CAP_SYS_RESOURCE would also make the value a minimum, and programs that reset it, such as Podman without
+ * root, would fail. So that capability is set aside for the write.
  */
 static void
 raise_oom_score(void)
 {
+	struct __user_cap_header_struct head = { .version = _LINUX_CAPABILITY_VERSION_3 };
+	struct __user_cap_data_struct own[_LINUX_CAPABILITY_U32S_3], reduced[_LINUX_CAPABILITY_U32S_3];
+
+	if (syscall(SYS_capget, &head, own) != 0)
+		return;
+
 	const int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
 	if (fd < 0)
 		return;
+	memcpy(reduced, own, sizeof own);
+	reduced[CAP_TO_INDEX(CAP_SYS_RESOURCE)].effective &= ~CAP_TO_MASK(CAP_SYS_RESOURCE);
+	syscall(SYS_capset, &head, reduced);
 	(void)!write(fd, OOM_SCORE_MAX, strlen(OOM_SCORE_MAX));
+	syscall(SYS_capset, &head, own);
 	close(fd);
 }
 

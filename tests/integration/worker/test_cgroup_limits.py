@@ -34,12 +34,12 @@ mkdir -p system.slice/zkq-worker.service
 echo "+memory +cpu +pids" > cgroup.subtree_control
 echo "+memory +cpu +pids" > system.slice/cgroup.subtree_control
 cd system.slice/zkq-worker.service
-chown zkq-worker . cgroup.procs cgroup.subtree_control cgroup.threads
-chown zkq-worker /home
+chown %(user)s . cgroup.procs cgroup.subtree_control cgroup.threads
+chown %(user)s /home
 (
 	echo 0 > cgroup.procs
 	cd /home
-	exec su -s /bin/sh zkq-worker -c "exec /bin/zkq-worker --name=guest --slots=1 --state-dir=/home/state --work-dir=/home -v %(options)s"
+	exec su -s /bin/sh %(user)s -c "exec /bin/zkq-worker --name=guest --slots=1 --state-dir=/home/state --work-dir=/home -v %(options)s"
 )
 echo "the worker ended: exit $?"
 poweroff -f
@@ -103,7 +103,7 @@ def pack(path, files):
             out.write(head + bytes(-len(head) % 4) + data + bytes(-len(data) % 4))
 
 
-def boot(cluster):
+def boot(cluster, user="zkq-worker"):
     """Starts the guest with a worker of the cluster, which it calls guest."""
     image, release = kernel()
     worker = cluster.program("zkq-worker")[-1]
@@ -114,10 +114,11 @@ def boot(cluster):
         cluster.session_s,
         cluster.lost_after_s,
     )
+    options += " --user=nobody" * (user == "root")
     files = {
-        "init": (INIT % {"modules": "\n".join(load), "options": options}).encode(),
+        "init": (INIT % {"modules": "\n".join(load), "options": options, "user": user}).encode(),
         "bin/sh": "busybox",
-        "etc/passwd": b"root:x:0:0::/:/bin/sh\nzkq-worker:x:100:100::/home:/bin/sh\n",
+        "etc/passwd": b"root:x:0:0::/:/bin/sh\nzkq-worker:x:100:100::/home:/bin/sh\nnobody:x:99:99::/:/bin/sh\n",
         "etc/group": b"root:x:0:\nzkq-worker:x:100:\n",
         "proc": None,
         "sys": None,
@@ -204,6 +205,15 @@ class Guest(unittest.TestCase):
             now = cluster.record(cluster.root + "/workers/guest")
             self.assertEqual((before["inc"], before["pid"]), (now["inc"], now["pid"]))
             cluster.judge([small, large, child, together, after])
+
+    def test_task_can_reset_its_oom_score(self):
+        """Podman fails if it cannot. Unlike on many test machines, root has CAP_SYS_RESOURCE here."""
+        with Cluster(session_s=8, lost_after_s=12, own_server=True) as cluster:
+            cluster.dispatcher("d1")
+            boot(cluster, "root")
+            cluster.ready(1, 45)
+            done = cluster.zkq("run", "--", "sh", "-c", "cd /proc/self; cat oom_score_adj; echo 0 > oom_score_adj")
+            self.assertEqual((done.returncode, done.stdout), (0, "1000\n"), done.stderr)
 
     @stories.alone
     def test_fork_bomb(self):
