@@ -123,7 +123,10 @@ compare_paths(const void *a, const void *b)
 	return strcmp(((const struct znode *)a)->path, ((const struct znode *)b)->path);
 }
 
-/* Of several pins with the same ACL, every update keeps the one with the first name, so one of them always remains. */
+/*
+ * Of several pins with the same ACL, every update keeps the one with the first name, so one of them always remains. A
+ * pin with another ACL that appears after the first round belongs to a concurrent update, perhaps for the next keys.
+ */
 static void
 plan_changes(struct pin_update *update)
 {
@@ -135,7 +138,7 @@ plan_changes(struct pin_update *update)
 
 		if (pin->acl >= 0 && !is_held[pin->acl])
 			is_held[pin->acl] = true;
-		else if (update->mode == PINS_EXACT)
+		else if (update->mode == PINS_EXACT && (pin->acl >= 0 || update->round == 1))
 			pin->step = STEP_RESTRICT;
 	}
 	for (int acl = 0; acl < update->set.count; acl++)
@@ -239,6 +242,11 @@ take_success(struct pin_update *update, struct znode *znode, const struct raw_re
 	switch (update->step) {
 	case STEP_READ_PARENT:
 		if (update->mode == PINS_EXACT && !is_admin_only(&update->set, reply))
+			znode->step = STEP_RESTRICT_PARENT;
+		break;
+	case STEP_CREATE_PARENT:
+		/* In a tree that is being secured, it was created open. */
+		if (update->mode == PINS_EXACT)
 			znode->step = STEP_RESTRICT_PARENT;
 		break;
 	case STEP_LIST:

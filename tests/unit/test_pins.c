@@ -24,6 +24,13 @@ static const char *own_key;
 static const char *const queues[] = { "a", "b", "c", "" };
 
 static void
+give_own_key(struct keys *keys)
+{
+	for (int i = 0; i < keys->count; i++)
+		keys->list[i].ours = strcmp(keys->list[i].id, own_key) == 0;
+}
+
+static void
 choose_keys(struct keys *keys)
 {
 	static const char *const names[] = { "a", "a", "a.read", "a.worker", "b", "b.worker", "c.read", "read",
@@ -40,8 +47,7 @@ choose_keys(struct keys *keys)
 
 	/* The client may have only one of two admin keys. */
 	own_key = root.keys[rng_below(&rng, (uint64_t)root.key_count)];
-	for (int i = 0; i < root.key_count; i++)
-		keys->list[i].ours = root.keys[i] == own_key;
+	give_own_key(keys);
 }
 
 static const char *
@@ -311,7 +317,7 @@ START_TEST(test_change_of_keys)
 	ck_assert_str_eq(update_pins(&next, PINS_ADD), "");
 	check_complete(&listed);
 	check_complete(&next);
-	ck_assert_int_eq(find_znode(PARENT)->acl_version, 0);
+	ck_assert_int_eq(find_znode(PARENT)->acl_version, 1);
 
 	acl_free_keys(&listed);
 	listed = next;
@@ -348,6 +354,29 @@ START_TEST(test_concurrent_updates)
 	ck_assert_str_eq(finish_update(&clients[1]), "");
 	ck_assert_str_eq(finish_update(&clients[0]), "");
 	ck_assert_int_eq(check_complete(&listed), 0);
+}
+END_TEST
+
+/* The leader is still pruning when the next change of keys begins. */
+START_TEST(test_update_beside_the_next_change)
+{
+	struct keys next = { 0 };
+
+	begin_tree(_i);
+	choose_keys(&listed);
+	choose_keys(&next);
+	own_key = "admin:new";
+	give_own_key(&listed);
+	give_own_key(&next);
+
+	struct client clients[] = { begin_update(&listed, PINS_EXACT), begin_update(&next, PINS_ADD) };
+
+	while (advance(&clients[rng_below(&rng, 2)]))
+		;
+	ck_assert_str_eq(finish_update(&clients[0]), "");
+	ck_assert_str_eq(finish_update(&clients[1]), "");
+	check_complete(&listed);
+	acl_free_keys(&next);
 }
 END_TEST
 
@@ -446,6 +475,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, NULL, clean_up);
 	tcase_add_loop_test(tcase, test_change_of_keys, 0, SEEDS);
 	tcase_add_loop_test(tcase, test_concurrent_updates, 0, SEEDS);
+	tcase_add_loop_test(tcase, test_update_beside_the_next_change, 0, SEEDS);
 	tcase_add_loop_test(tcase, test_refused_request, 0, SEEDS);
 	tcase_add_test(tcase, test_tampered_pins);
 	tcase_add_test(tcase, test_update_gives_up_against_a_rival);

@@ -61,7 +61,7 @@ remove_pin(struct pins *pins, struct pin *pin)
 {
 	HASH_DEL(pins->pins, pin);
 	pin->pinned->holders--;
-	pin->pinned->is_outdated = !pins->is_checking;
+	pin->pinned->is_outdated = !pins->is_checking && !pin->pinned->holders;
 	free(pin->path);
 	free(pin);
 }
@@ -85,6 +85,7 @@ take_pin(struct pins *pins, const struct change *change)
 		HASH_ADD(hh, pins->acls, acl, sizeof pinned->acl, pinned);
 	}
 	pinned->holders++;
+	pinned->is_outdated = false;
 	pin = xmalloc(sizeof *pin);
 	*pin = (struct pin){ .path = xstrdup(change->path), .pinned = pinned };
 	HASH_ADD_KEYPTR(hh, pins->pins, pin->path, strlen(pin->path), pin);

@@ -200,10 +200,16 @@ class Pins(TeamCase):
                 self.assertLess(last_pass, ops.index((txnlog.SET_ACL, path)))
                 self.assertLess(ops.index((txnlog.SET_ACL, path)), ops.index((txnlog.DELETE, path)))
 
-    def test_open_tree_has_no_pins(self):
+    def test_open_tree_has_no_pins_until_it_is_secured(self):
         with stories.Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
             cluster.result(*cluster.submit("true"))
             self.assertIsNone(cluster.client.exists(ROOT + "/stats"))
+
+            cluster.environment["ZKQ_AUTH"] = "digest:admin:secret"
+            self.assertEqual(cluster.zkq("admin", "secure", "--force").returncode, 0)
+            ops = [(op.kind, op.path) for record in cluster.history() for op in record.ops]
+            first_pin = next(i for i, (_, path) in enumerate(ops) if path.startswith(PINS + "/"))
+            self.assertLess(ops.index((txnlog.SET_ACL, PINS)), first_pin, "anybody could list the pins")
