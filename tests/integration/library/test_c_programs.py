@@ -31,8 +31,9 @@ class Client(unittest.TestCase):
             self.run_program("compare", "-s", str(seed))
 
     @stories.slow
-    def test_simulated_zookeeper_with_fresh_seed(self):
-        self.run_program("compare")
+    @stories.seeded
+    def test_simulated_zookeeper_with_further_seed(self):
+        self.run_program("compare", "-s", str(max(COMPARE_SEEDS) + stories.seed()))
 
     @stories.sanitized
     def test_library(self):
