@@ -100,7 +100,7 @@ def worker_znodes(name, slots=4, live=True, report=None, **record):
             "labels": {},
             "queues": ["default"],
             "log": "127.0.0.1:1",
-            "version": "1.0",
+            "version": "1.2.0",
             "at": PAST,
             **record,
         }
