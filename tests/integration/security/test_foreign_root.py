@@ -6,7 +6,7 @@ import re
 import shlex
 import unittest
 
-from harness import stories, txnlog
+from harness import httpclient, stories, txnlog
 from harness.stories import Cluster, Daemon
 
 try:
@@ -110,6 +110,12 @@ class ForeignRoot(unittest.TestCase):
                 daemon.terminate()
                 self.assertNotRegex(daemon.log(), PROPOSES_DELETION)
 
+    def try_web(self, root):
+        web = httpclient.Web(self.cluster, "--root=" + root, "--allow-actions")
+        for path, body in ("/v1/queues/default/tasks", {"argv": ["true"]}), ("/v1/queue.create", {"name": "new"}):
+            reply = web.send("POST", path, body).getresponse()
+            self.assertIn("another application", reply.read().decode())
+
     def check(self, has_keys, data, acl):
         with Cluster() as cluster:
             self.prepare(cluster, has_keys)
@@ -118,6 +124,8 @@ class ForeignRoot(unittest.TestCase):
                 cluster.client.create("/hbase/" + path, makepath=True)
             self.try_commands("/hbase", has_keys)
             self.try_daemons("/hbase", has_keys)
+            if not has_keys:
+                self.try_web("/hbase")
             self.assertEqual(self.list_writes("/hbase"), [])
 
     def test_without_keys(self):
@@ -128,6 +136,18 @@ class ForeignRoot(unittest.TestCase):
 
     def test_root_with_other_permissions(self):
         self.check(True, b"\xffPBUF", [make_acl("world", "anyone", read=True, write=True, create=True, delete=True)])
+
+    def test_store_waits_for_an_import_into_an_empty_root(self):
+        with Cluster() as cluster:
+            self.prepare(cluster, False)
+            cluster.root = cluster.environment["ZKQ_ROOT"] = cluster.client.create("/empty")
+            store = cluster.store(wait=False)
+            cluster.wait(lambda: "is not a zkq tree" in store.log(), 60, "the store waits")
+            self.zkq("admin import --file=export", 0)
+            cluster.dispatcher("d2")
+            self.zkq("queue set default --keep-history=7d", 0)
+            path = "/empty/queues/default/storekeys"
+            cluster.wait(lambda: "archived" in (cluster.record(path) or {}), 60, "the store records the history")
 
     def test_import_keeps_a_znode_with_data(self):
         with Cluster() as cluster:
@@ -144,15 +164,17 @@ class ForeignRoot(unittest.TestCase):
             cluster.ready(1)
             self.cluster, client = cluster, cluster.client
             client.create(stories.ROOT + "/stray")
-            record = client.get(stories.ROOT)[0]
-            client.set(stories.ROOT, record[:10])
+            export = self.zkq("admin export", 0)[1]
+            client.set(stories.ROOT, client.get(stories.ROOT)[0][:10])
             items = json.loads(cluster.zkq("admin", "fsck", "--json", "--repair", "--delete=/zkq").stdout)["items"]
             self.assertEqual([(item["code"], item["path"]) for item in items], [("InvalidRecord", "/zkq")])
             self.assertTrue(client.exists(stories.ROOT + "/stray"))
 
             path = client.create(stories.QUEUE + "/inbox/t-", b'{"argv":["touch","%s/ran"]}' % cluster.folder.encode())
             cluster.wait(lambda: os.path.exists(cluster.folder + "/ran"), 60, "the task %s runs" % path)
-            client.set(stories.ROOT, record)
+            self.assertIn("an earlier export has it in the line with the empty path", items[0]["next"])
+            (line,) = (line for line in export.splitlines() if '"path":""' in line)
+            client.set(stories.ROOT, json.loads(line)["data"].encode())
             self.zkq("run true", 0)
 
     def follow_advice(self, output):
@@ -178,12 +200,18 @@ class ForeignRoot(unittest.TestCase):
             owner.create("/secured", acl=acl)
             for root in "/secured/zkq", "/secured/deep/zkq":
                 output = self.zkq("admin init --root=" + root, 77)[1]
-                self.assertIn("the ACL of /secured does not", output)
+                self.assertIn("the ACL of %s/secured does not" % cluster.ensemble.chroot, output)
                 self.assertNotIn("is not valid", output)
             path, permissions = re.search(r"create (\S+) \"\" world:anyone:(\w+)", output).groups()
             self.assertEqual(permissions, "cr")
-            owner.create(path, acl=[make_acl("world", "anyone", create=True, read=True)])
+            self.assertEqual(path, cluster.ensemble.chroot + "/secured/zkq-parent")
+            owner.create("/secured/zkq-parent", acl=[make_acl("world", "anyone", create=True, read=True)])
             self.follow_advice(output)
+
+            owner.create("/unreadable", acl=acl[:1])
+            self.assertIn("may belong to another application", self.zkq("admin init --root=/unreadable", 77)[1])
+            output = self.zkq("admin init --zk=%s/secured/chroot" % cluster.ensemble.connect_string, 77)[1]
+            self.assertIn("create %s/secured/chroot " % cluster.ensemble.chroot, output)
 
             # An existing tree is recognized, although ZooKeeper first checks the permission to create it.
             owner.set_acls("/", acl)

@@ -219,7 +219,7 @@ read_target(struct import *import, enum target_state *found)
 	    arena_printf(import->arena,
 		"an import of a different file was interrupted there; finish that import, or delete the tree "
 		"first: zkCli.sh deleteall %s",
-		import->call->handle->relative_root));
+		import->root));
 }
 
 static int

@@ -194,7 +194,7 @@ report_record(const struct inspection *state, enum violation_code code, const st
 
 	switch (node->node.kind) {
 	case NODE_ROOT:
-		one->advice = "stop all daemons, export the tree, and import it below another root";
+		one->advice = ROOT_RECORD_ADVICE;
 		break;
 	case NODE_CANDIDATE:
 	case NODE_WORKER:

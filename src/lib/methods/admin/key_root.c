@@ -94,8 +94,9 @@ prepare_change(struct sweep *sweep, struct rec_root *root)
 
 	acl_load_keys(&listed, root, "");
 	int error = apply_change(sweep, root, &sweep->reply.stat);
+	/* An open tree needs none of its pins, and must hide the names of the new ones. */
 	if (error == ZKQ_OK && !are_same_keys(&listed, &sweep->keys))
-		error = key_pins_update(sweep, PINS_ADD);
+		error = key_pins_update(sweep, listed.count ? PINS_ADD : PINS_EXACT);
 	acl_free_keys(&listed);
 	return error;
 }
@@ -400,6 +401,19 @@ make_parents(struct sweep *sweep)
 	return error;
 }
 
+/* Every client can read the root of a tree. */
+static int
+explain_existing_root(struct sweep *sweep)
+{
+	const int error = send_request(sweep, &(struct raw_request){ .kind = REQ_GET, .path = sweep->handle->root });
+
+	if (error != ZKQ_OK || sweep->reply.rc != RC_NOAUTH)
+		return error == ZKQ_OK ? ZKQ_EEXIST : error;
+	put_string(sweep->call->error, "hint", "choose another root (--root, ZKQ_ROOT)");
+	return call_fail(sweep->call, ZKQ_ENOAUTH,
+	    "%s exists and cannot be read, so it may belong to another application", sweep->handle->relative_root);
+}
+
 /* ZooKeeper checks the permission to create a znode before its existence, so the root may exist after all. */
 static int
 explain_refused_creation(struct sweep *sweep)
@@ -418,21 +432,19 @@ explain_refused_creation(struct sweep *sweep)
 		*strrchr(path, '/') = '\0';
 	}
 	if (strcmp(path, handle->root) == 0)
-		return ZKQ_EEXIST;
+		return explain_existing_root(sweep);
+
+	/* The paths for the owner include the chroot. */
 	if (strlen(path) < strlen(handle->chroot))
-		return call_fail(sweep->call, ZKQ_ENOAUTH,
-		    "cannot create the chroot %s: permission denied; ask the owner of %s to create it", handle->chroot,
-		    *path ? path : "/");
-
-	const char *parent = path + strlen(handle->chroot);
-
-	put_format(sweep->call->error, "hint",
-	    "ask its owner to run 'create %s/zkq-parent \"\" world:anyone:cr' in zkCli.sh, and then run: zkq admin init "
-	    "--zk %s --root %s/zkq-parent/zkq",
-	    parent, handle->connect_string, parent);
+		put_format(sweep->call->error, "hint",
+		    "ask its owner to run 'create %s \"\" world:anyone:cr' in zkCli.sh, and try again", handle->chroot);
+	else
+		put_format(sweep->call->error, "hint",
+		    "ask its owner to run 'create %s/zkq-parent \"\" world:anyone:cr' in zkCli.sh, and then run: zkq admin "
+		    "init --zk %s --root %s/zkq-parent/zkq",
+		    path, handle->connect_string, path + strlen(handle->chroot));
 	return call_fail(sweep->call, ZKQ_ENOAUTH,
-	    "cannot create %s: the ACL of %s does not let zkq create znodes there", handle->relative_root,
-	    *parent ? parent : "/");
+	    "cannot create %s: the ACL of %s does not let zkq create znodes there", handle->root, *path ? path : "/");
 }
 
 int
@@ -473,7 +485,7 @@ key_root_make_tree(struct sweep *sweep)
 	if (sweep->reply.rc == RC_NOAUTH || sweep->reply.rc == RC_NONODE)
 		return explain_refused_creation(sweep);
 	if (sweep->reply.rc != RC_OK)
-		return sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->reply.rc);
+		return sweep->reply.rc == RC_NODEEXISTS ? explain_existing_root(sweep) : error_of_rc(sweep->reply.rc);
 
 	error = key_root_seal(sweep);
 	if (error == ZKQ_OK)

@@ -9,6 +9,10 @@
 
 #define REPAIR_OPS_MAX 16
 
+/* An import refuses the export of such a tree, and its daemons cannot start again. */
+#define ROOT_RECORD_ADVICE \
+	"write its record back with 'set' in zkCli.sh; an earlier export has it in the line with the empty path"
+
 enum violation_code {
 	VIOLATION_CHILD_OF_TASK,
 	VIOLATION_CLAIM_WITHOUT_TASK,
