@@ -127,8 +127,8 @@ static const struct option_row rows[] = {
 	    .max = 1LL << 40,
 	    .section = "dispatcher",
 	    .last_wins = true,
-	    .help = "memory that zkq may use on each ZooKeeper server; set it to a "
-		    "quarter of the heap" },
+	    .help = "memory for zkq's znodes; every ZooKeeper server needs 1.5 times "
+		    "this, plus 100 MB, of free heap" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,
 	    .into = &daemon_options.open,

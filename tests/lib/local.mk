@@ -13,6 +13,7 @@ LIBRARY_TESTS = \
 	%D%/test_failures \
 	%D%/test_get \
 	%D%/test_job \
+	%D%/test_job_size \
 	%D%/test_limit \
 	%D%/test_list \
 	%D%/test_output \
@@ -45,6 +46,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_job_SOURCES = %D%/test_job.c src/web/layout.c
 %C%_test_job_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_job_size_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)

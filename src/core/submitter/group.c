@@ -480,10 +480,11 @@ explain_key_refusal(const struct submit_queue *queue, const char *key, struct pl
 static bool
 admit_job(struct submitter *s, struct group *group, const struct job_plan *job, struct plan *plan)
 {
-	const struct submit_queue *queue = group->queue;
-	const char *why = budget_check_job_size(&plan->arena, &queue->budget, job);
+	struct submit_queue *queue = group->queue;
+	const char *why = budget_check_job_size(&plan->arena, &queue->budget, job, queue->waiting_max);
 
 	if (why) {
+		queue->budget_credit = 0; /* the user may raise a limit, so the next job reads both again */
 		group_refuse(s, group, REFUSED_SIZE, why, plan);
 		return false;
 	}

@@ -119,7 +119,7 @@ submission_answer(struct submitter *s, struct item *item, enum answer_kind kind,
 	if (code == REFUSED_FULL && item->job.kind && !text && !item->forgotten)
 		text = arena_printf(&plan->arena,
 		    "no room for a job of %d tasks, and none of them was accepted; try again later, or "
-		    "raise the queue's waiting_max and the dispatchers' --tree-memory",
+		    "raise the queue's waiting_max (" WAITING_MAX_ADVICE "), and " RAISE_BUDGET_ADVICE,
 		    item->job.plan->size);
 	assert(owner->open > 0 && item == &owner->items[item->index]);
 	assert(kind == ANSWER_REFUSED || item->token[0]);

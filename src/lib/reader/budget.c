@@ -27,3 +27,15 @@ budget_read_queue(struct zkq_call *call, const char *queue, struct budget *budge
 	*budget = budget_of_queue(&record, queue);
 	return error;
 }
+
+int
+budget_read_waiting_max(struct zkq_call *call, const char *queue, int64_t *waiting_max)
+{
+	const struct zk_reply *reply = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
+	const int error = call_await(call);
+
+	*waiting_max = WAITING_DEFAULT_MAX;
+	if (error == ZKQ_OK && has_record(reply) && reply->record.queue.waiting_max > 0)
+		*waiting_max = reply->record.queue.waiting_max;
+	return error;
+}

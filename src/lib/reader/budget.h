@@ -14,3 +14,5 @@
 int budget_read(struct zkq_call *call, struct rec_budget *record);
 /* Like budget_read(), for the view of one queue. */
 int budget_read_queue(struct zkq_call *call, const char *queue, struct budget *budget);
+/* Sets *waiting_max to that of a queue, or to the default if its record cannot be read. Returns like budget_read(). */
+int budget_read_waiting_max(struct zkq_call *call, const char *queue, int64_t *waiting_max);

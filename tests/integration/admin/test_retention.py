@@ -52,6 +52,17 @@ def list_problems(cluster):
 
 
 class Jobs(unittest.TestCase):
+    def test_missed_run_names_waiting_max(self):
+        with Cluster() as cluster:
+            client = start(cluster)
+            client.zkq("cron", "set", "wide", "--at=@every 1s", "--array=1-3", "true")
+            cluster.client.set(ROOT + "/queues/default", b'{"v":1,"waiting_max":2}')
+            cluster.wait(
+                lambda: "exceeds the queue's waiting_max; see MANY" in client.zkq("status", "--json").stdout,
+                60,
+                "a run is missed",
+            )
+
     def test_refusal_names_what_fits(self):
         with Cluster() as cluster:
             client = start(cluster)

@@ -27,7 +27,6 @@
 #define KEEPS_MAX 1000     /* each kept id is a znode, and one transaction creates them all */
 #define ROOM_DELAY_MS 1100 /* by then, the leader has published the room that a job has left at its end */
 #define SMALL_SHARE 128    /* sources below this fraction of the budget are not worth a search for other receivers */
-#define MIB (1024 * 1024)
 
 struct check {
 	struct sources sources;
@@ -168,18 +167,28 @@ find_reserved_sources(struct check *check, const struct budget *budget)
 	return error;
 }
 
-/* Refuses a receiver of own_bytes that does not fit beside its sources into room, which is that of an empty queue. */
+/*
+ * Refuses a receiver, which has this number of tasks and own_bytes, if it does not fit beside its sources into room,
+ * which is that of an empty queue.
+ */
 static int
-check_total_size(struct check *check, const struct budget *budget, int64_t own_bytes, int64_t room)
+check_total_size(struct check *check, const struct budget *budget, int tasks, int64_t own_bytes, int64_t room)
 {
+	struct zkq_call *call = check->sources.call;
 	const int64_t bytes = own_bytes + check->members * RESULT_TYPICAL_BYTES;
+	int64_t waiting_max;
 
 	if (bytes <= room)
 		return ZKQ_OK;
-	return call_fail(check->sources.call, ZKQ_ESIZE,
+	const int error = budget_read_waiting_max(call, check->sources.queue, &waiting_max);
+	if (error != ZKQ_OK)
+		return error;
+
+	const int64_t limit = (int64_t)((double)bytes / (double)room * (double)budget->limit);
+	return call_fail(call, ZKQ_ESIZE,
 	    "receive: the submission is too large together with its %lld sources, because ZooKeeper keeps all of their "
-	    "results in memory. Use smaller jobs, or give the dispatchers --tree-memory=%lldM",
-	    (long long)check->members, (long long)((double)bytes / (double)room * (double)budget->limit / MIB) + 1);
+	    "results in memory. Use smaller jobs, or %s",
+	    (long long)check->members, budget_propose_limit(&call->arena, limit, tasks, waiting_max));
 }
 
 static bool
@@ -197,7 +206,7 @@ admit_task(struct check *check)
 	const struct budget unused = { .limit = budget.limit, .queue_count = 1 };
 
 	if (error == ZKQ_OK)
-		error = check_total_size(check, &budget, 0, budget_room(&unused, ACCOUNT_TASKS));
+		error = check_total_size(check, &budget, 1, 0, budget_room(&unused, ACCOUNT_TASKS));
 	if (error != ZKQ_OK || has_room_for_sources(check, &budget))
 		return error;
 
@@ -214,7 +223,7 @@ admit_task(struct check *check)
 		return error;
 	return call_fail(call, ZKQ_EFULL,
 	    "receive: queue %s has no room to keep the results of %lld sources beside the unfinished tasks: %s; "
-	    "try again later, or raise the dispatchers' --tree-memory",
+	    "try again later, or " RAISE_BUDGET_ADVICE,
 	    check->sources.queue, (long long)count_unreserved_members(check),
 	    budget_describe_use(&call->arena, &budget, ACCOUNT_TASKS));
 }
@@ -231,7 +240,7 @@ admit_job(struct check *check, struct job_plan *plan)
 	const int64_t room = plan->retry_of ? budget_room(&unused, ACCOUNT_TASKS) : budget_job_room(&unused);
 
 	if (error == ZKQ_OK)
-		error = check_total_size(check, &budget, own_bytes, room);
+		error = check_total_size(check, &budget, plan->size, own_bytes, room);
 	if (error == ZKQ_OK)
 		error = find_reserved_sources(check, &budget);
 	plan->kept_members += count_unreserved_members(check);
