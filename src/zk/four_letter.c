@@ -315,9 +315,9 @@ split_servers(const char *hosts, struct four_letter *result)
 	return most;
 }
 
-/* Prepares one exchange per command for the first reachable address of each server. Returns their number. */
+/* Prepares the first commands for the first reachable address of each server. Returns the number of exchanges. */
 static int
-prepare_commands(const struct four_letter *result, const struct exchange *first, int first_count,
+prepare_commands(const struct four_letter *result, const struct exchange *first, int first_count, int commands,
     struct exchange *exchanges)
 {
 	int count = 0;
@@ -327,7 +327,7 @@ prepare_commands(const struct four_letter *result, const struct exchange *first,
 
 		while (i < first_count && !(first[i].server == s && first[i].connected))
 			i++;
-		for (int command = 0; i < first_count && command <= LARGE; command++)
+		for (int command = 0; i < first_count && command < commands; command++)
 			exchanges[count++] = (struct exchange){
 				.server = s, .command = command, .fd = -1, .to = first[i].to, .to_len = first[i].to_len
 			};
@@ -336,7 +336,7 @@ prepare_commands(const struct four_letter *result, const struct exchange *first,
 }
 
 static struct four_letter *
-query_servers(const char *hosts, int timeout_ms, bool send_commands)
+query_servers(const char *hosts, int timeout_ms, int commands)
 {
 	struct four_letter *result = xcalloc(1, sizeof *result);
 	int most = split_servers(hosts, result), first_count = 0;
@@ -347,7 +347,7 @@ query_servers(const char *hosts, int timeout_ms, bool send_commands)
 		resolve_server(&result->servers[i], i, first, &first_count);
 	run_exchanges(first, first_count, timeout_ms / 2);
 	record_addresses(result, first, first_count);
-	int count = send_commands ? prepare_commands(result, first, first_count, exchanges) : 0;
+	int count = prepare_commands(result, first, first_count, commands, exchanges);
 	run_exchanges(exchanges, count, timeout_ms / 2);
 	for (int i = 0; i < count; i++) {
 		store_answer(&result->servers[exchanges[i].server], &exchanges[i]);
@@ -361,13 +361,19 @@ query_servers(const char *hosts, int timeout_ms, bool send_commands)
 struct four_letter *
 four_letter_query(const char *hosts, int timeout_ms)
 {
-	return query_servers(hosts, timeout_ms, true);
+	return query_servers(hosts, timeout_ms, LARGE + 1);
+}
+
+struct four_letter *
+four_letter_query_status(const char *hosts, int timeout_ms)
+{
+	return query_servers(hosts, timeout_ms, FOUR_LETTER_SRVR + 1);
 }
 
 struct four_letter *
 four_letter_probe(const char *hosts, int timeout_ms)
 {
-	return query_servers(hosts, 2 * timeout_ms, false);
+	return query_servers(hosts, 2 * timeout_ms, 0);
 }
 
 void

@@ -61,6 +61,8 @@ struct four_letter {
  * time of the DNS lookups. The caller frees the result with four_letter_free().
  */
 struct four_letter *four_letter_query(const char *hosts, int timeout_ms);
+/* Like four_letter_query(), but sends only srvr. */
+struct four_letter *four_letter_query_status(const char *hosts, int timeout_ms);
 /* Like four_letter_query(), but only tests whether each server accepts connections. */
 struct four_letter *four_letter_probe(const char *hosts, int timeout_ms);
 void four_letter_free(struct four_letter *words);

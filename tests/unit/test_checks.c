@@ -59,6 +59,7 @@ setup(void)
 			.tick_ms = 500,
 			.sync_limit = 4,
 			.max_connections = 0,
+			.max_session_ms = 40000,
 			.data_bytes = 1000,
 			.slow_syncs = 0,
 			.open_files = 10,
@@ -113,6 +114,7 @@ struct seen {
 static const struct seen *
 judge(void)
 {
+	static const char *const harmful[] = { "tickTime", "syncLimit", "SessionTimeout", "whitelist=" };
 	static struct seen seen;
 
 	memset(&seen, 0, sizeof seen);
@@ -126,6 +128,9 @@ judge(void)
 		    *get_string(finding, "value"));
 		ck_assert(json_is_object(json_object_get(finding, "values")));
 		ck_assert((get_string(finding, "next") == NULL) == ok);
+		/* No advice harms the other clients of the ensemble. */
+		for (size_t i = 0; !ok && i < sizeof harmful / sizeof *harmful; i++)
+			ck_assert_ptr_null(strstr(get_string(finding, "next"), harmful[i]));
 		ck_assert_msg(!strchr(get_string(finding, "value"), '?'), "a value is missing: %s",
 		    get_string(finding, "value"));
 		seen.ok += ok;
@@ -229,7 +234,7 @@ START_TEST(server)
 	setup();
 	servers[0].srvr = NOT_ALLOWED;
 	servers[0].mode = NULL;
-	expect("note server zk1:2181", "4lw.commands.whitelist=srvr,conf,mntr");
+	expect("note server zk1:2181", "add srvr to 4lw.commands.whitelist in zoo.cfg, and keep");
 	setup();
 	servers[0].srvr = NOT_ANSWERED;
 	servers[0].mode = NULL;
@@ -269,33 +274,53 @@ START_TEST(ensemble)
 }
 END_TEST
 
+/* Gives all servers a version. Returns the level and the number of the bug for each finding about the first one. */
+static const char *
+find_bugs(const int version[3])
+{
+	const char *text = "";
+
+	for (int i = 0; i < 3; i++)
+		memcpy(servers[i].version, version, sizeof servers[i].version);
+	judge();
+	EACH_ITEM (finding, findings) {
+		const char *bug = strstr(get_string(finding, "value"), "ZOOKEEPER");
+
+		if (has_string(finding, "check", "version") && has_string(finding, "object", "zk1:2181"))
+			text = arena_printf(&arena, "%s%s%.5s;", text, get_string(finding, "level"),
+			    bug ? bug + strlen("ZOOKEEPER") : "");
+	}
+	return text;
+}
+
 START_TEST(version)
 {
 	static const struct {
 		int version[3];
-		const char *start;
+		const char *bugs;
 	} rows[] = {
-		{ { 3, 4, 14 }, "error version" },
-		{ { 3, 5, 9 }, "warning version" },
-		{ { 3, 6, 3 }, "warning version" },
-		{ { 3, 8, 0 }, "warning version" },
-		{ { 3, 8, 4 }, "warning version" },
-		{ { 3, 9, 1 }, "warning version" },
-		{ { 3, 9, 3 }, "warning version" },
+		{ { 3, 4, 14 }, "error;" },
+		{ { 3, 5, 0 }, "warning;" },
+		{ { 3, 5, 9 }, "warning;" },
+		{ { 3, 6, 0 }, "warning-4785;warning-4846;" },
+		{ { 3, 8, 4 }, "warning-4785;warning-4846;" },
+		{ { 3, 8, 5 }, "" },
+		{ { 3, 9, 0 }, "warning-4785;warning-4846;" },
+		{ { 3, 9, 1 }, "warning-4785;warning-4846;" },
+		{ { 3, 9, 2 }, "warning-4846;" },
+		{ { 3, 9, 3 }, "warning-4925;warning-4846;" },
+		{ { 3, 9, 4 }, "" },
+		{ { 4, 0, 0 }, "" },
 	};
-	static const int good[][3] = { { 3, 8, 5 }, { 3, 9, 2 }, { 3, 9, 4 }, { 4, 0, 0 } };
 
+	for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+		ck_assert_str_eq(find_bugs(rows[i].version), rows[i].bugs);
 	facts.server_count = 1;
-	servers[0].mode = "leader";
-	facts.servers = &servers[0];
-	for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-		memcpy(servers[0].version, rows[i].version, sizeof servers[0].version);
-		ck_assert_ptr_nonnull(strstr(judge()->text, rows[i].start));
-	}
-	for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-		memcpy(servers[0].version, good[i], sizeof servers[0].version);
-		ck_assert_ptr_null(strstr(judge()->text, " version "));
-	}
+	find_bugs((int[]){ 3, 9, 2 });
+	ck_assert_ptr_nonnull(strstr(judge()->text,
+	    "3.6.0 to 3.8.4 and 3.9.0 to 3.9.3) -> upgrade it to 3.9.4; the upgrade also recovers a server"));
+	find_bugs((int[]){ 3, 5, 9 });
+	ck_assert_ptr_nonnull(strstr(judge()->text, "-> upgrade it to 3.8.5 or 3.9.4\n"));
 	setup();
 	facts_read_srvr(&servers[1], "ClickHouse Keeper version: v26.2.1.1139-stable-0123abcd\nMode: follower\n",
 	    &arena);
@@ -307,33 +332,122 @@ START_TEST(version)
 }
 END_TEST
 
-START_TEST(session)
+START_TEST(disabled_commands)
 {
-	servers[0].conf = NOT_ALLOWED;
-	expect("note words zk1:2181", "4lw.commands.whitelist=srvr,conf,mntr");
+	servers[1].mntr = NOT_ALLOWED;
+	expect("note words zk2:2181: without the command mntr", "-> add mntr to 4lw.commands.whitelist in zoo.cfg");
+	expect_values("ServerCountersDenied", "{'server':'zk2:2181','others':0}");
+	servers[1].conf = servers[2].conf = NOT_ALLOWED;
+	expect("note words zk2:2181 and 1 more: without the command conf, the size of the logs and maxClientCnxns are "
+	       "unchecked -> purging must be on",
+	    "add conf and mntr to 4lw.commands.whitelist");
 	setup();
-	facts.granted_ms = 4000;
-	servers[0].sync_limit = 2;
-	expect("warning session session timeout: 4.0 s granted instead of 10.0 s", "maxSessionTimeout=40000");
-	facts.granted_ms = 40000;
-	expect("warning session session timeout: 40.0 s granted instead of 10.0 s", "minSessionTimeout");
-	setup();
-	servers[0].sync_limit = 10;
-	expect("note session syncLimit: 10 x 500 ms", "syncLimit=5");
+	servers[0].conf = NOT_ANSWERED;
+	expect("note words zk1:2181: ", "add conf to 4lw.commands.whitelist");
+	servers[0].srvr = NOT_ANSWERED;
+	expect("warning server zk1:2181", "does not answer");
+	servers[0].srvr = servers[0].conf = NOT_ALLOWED;
+	judge();
+	expect_values("ServerDetailsDenied", "{'server':'zk1:2181','others':0,'commands':'conf'}");
 }
 END_TEST
 
-START_TEST(connections_and_requests)
+START_TEST(session)
+{
+	servers[1].sync_limit = 5; /* exactly a quarter of the timeout */
+	ck_assert_str_eq(judge()->text, "");
+	expect_values("SessionOk", "{'granted_seconds':10.0,'requested_seconds':10.0,'server':'zk1:2181'}");
+	servers[1].sync_limit = 6;
+	expect("note session session timeout: a partitioned server can serve stale data for up to 3.0 s",
+	    "set session-timeout = 12s for the dispatchers and workers; a lost machine is then replaced later");
+	servers[0].max_session_ms = UNKNOWN;
+	servers[2].max_session_ms = 10500;
+	expect("note session", "set session-timeout = 10500ms for");
+	servers[2].max_session_ms = 10000;
+	expect("note session", "-> the servers grant at most session-timeout = 10s\n");
+	servers[1].max_session_ms = servers[2].max_session_ms = INT64_MAX;
+	servers[1].sync_limit = servers[1].tick_ms = INT64_MAX;
+	expect("note session", "set session-timeout = 600s for");
+	servers[1].sync_limit = UNKNOWN; /* as on a standalone server */
+	ck_assert_str_eq(judge()->text, "");
+
+	setup();
+	facts.granted_ms = 12000;
+	expect("note session session timeout: 12.0 s granted instead of 10.0 s -> session-timeout = 12s fits",
+	    "a lost machine is then replaced later");
+	servers[0].tick_ms = 6000;
+	expect("note session", "set session-timeout = 40s for");
+
+	setup();
+	facts.granted_ms = 8000;
+	expect("warning session session timeout: 8.0 s granted instead of 10.0 s", "at most session-timeout = 8s");
+	facts.granted_ms = 7000;
+	judge();
+	expect_values("SyncLimitHigh", "{'stale_seconds':2.0,'granted_seconds':7.0,'session_timeout':'7s'}");
+}
+END_TEST
+
+START_TEST(connection_limit)
+{
+	judge();
+	expect_values("MaxConnectionsOk", "{'max':0}");
+	servers[1].max_connections = 200;
+	servers[2].max_connections = 300;
+	ck_assert_str_eq(judge()->text, "");
+	expect_values("MaxConnectionsOk", "{'max':200}");
+	servers[0].max_connections = UNKNOWN;
+	servers[2].max_connections = 199;
+	expect("warning connections maxClientCnxns: zk3:2181 allows 199 connections", "maxClientCnxns=300\n");
+	servers[1].max_connections = 1;
+	expect("warning connections maxClientCnxns: zk2:2181 allows 1 connection ", "maxClientCnxns=300\n");
+	servers[1].max_connections = servers[2].max_connections = UNKNOWN;
+	judge();
+	EACH_ITEM (finding, findings)
+		ck_assert(!has_string(finding, "check", "connections"));
+}
+END_TEST
+
+START_TEST(quota_use)
+{
+	static const struct {
+		const char *path;
+		int byte_limit, count_limit;
+		const char *stats, *use; /* use is NULL if there is no warning about it */
+	} rows[] = {
+		{ "/zkq", 1000, -1, "count=5000,bytes=949", NULL },
+		{ "/zkq", 1000, -1, "count=5000,bytes=950", "95% of its hard ZooKeeper quota of 1000 bytes" },
+		{ "/zkq/queues", 1000, -1, "count=1,bytes=2000", "100% of" },
+		{ "/zkq/queues/default", -1, 100, "count=94,bytes=5000", NULL },
+		{ "/zkq/queues/default", 9000, 100, "count=95,bytes=5000",
+		    "95% of its hard ZooKeeper quota of 100 znodes" },
+		{ "/zkq/queues/default/done", 0, -1, "count=0,bytes=0", "100% of" },
+		{ "/zkq/queues/default/done", 0, -1, "", NULL },
+		{ "/zkq/queues/default/tasks", 1000, -1, "count=1,bytes=1000", NULL },
+		{ "/zkq/queues/def", 1000, -1, "count=1,bytes=1000", NULL },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		const char *use = NULL;
+
+		replace(&facts.quotas,
+		    arena_printf(&arena,
+			"[{'path':'%s','stats':'%s','limits':'count=1,bytes=1=;byteHardLimit=%d;countHardLimit=%d'}]",
+			rows[i].path, rows[i].stats, rows[i].byte_limit, rows[i].count_limit));
+		ck_assert_int_eq(judge()->errors, 0);
+		EACH_ITEM (finding, findings)
+			if (has_string(finding, "code", "QuotaNearlyFull") && has_string(finding, "level", "warning"))
+				use = get_string(finding, "value");
+		ck_assert_msg(rows[i].use ? use && strstr(use, rows[i].use) == use : !use, "row %zu: %s", i,
+		    use ? use : "no warning");
+	}
+}
+END_TEST
+
+START_TEST(data_directory_and_requests)
 {
 	servers[0].in_tmp = true;
 	expect("warning load zk1:2181: keeps its data in /tmp/zookeeper", "dataDir=/var/lib/zookeeper");
 	setup();
-	servers[0].max_connections = 11;
-	expect("warning connections maxClientCnxns: 11 connections from one address are allowed; one host has 2 "
-	       "daemons",
-	    "maxClientCnxns=0");
-	servers[0].max_connections = 12;
-	ck_assert_str_eq(judge()->text, "");
 	servers[1].large_ok = false;
 	expect("error requests zk2:2181: refuses requests of 900000", "jute.maxbuffer");
 }
@@ -590,6 +704,7 @@ START_TEST(parses_four_letter_words)
 	ck_assert_int_eq(one.tick_ms, 2000);
 	ck_assert_int_eq(one.sync_limit, 5);
 	ck_assert_int_eq(one.max_connections, 60);
+	ck_assert_int_eq(one.max_session_ms, 40000);
 	ck_assert(!one.in_tmp);
 	facts_read_conf(&one, "dataDir=/tmp/zookeeper/version-2\ntickTime=2000\n");
 	ck_assert(one.in_tmp);
@@ -637,7 +752,10 @@ main(void)
 	tcase_add_test(cases, ensemble);
 	tcase_add_test(cases, version);
 	tcase_add_test(cases, session);
-	tcase_add_test(cases, connections_and_requests);
+	tcase_add_test(cases, disabled_commands);
+	tcase_add_test(cases, connection_limit);
+	tcase_add_test(cases, quota_use);
+	tcase_add_test(cases, data_directory_and_requests);
 	tcase_add_test(cases, load);
 	tcase_add_test(cases, clocks);
 	tcase_add_test(cases, root);

@@ -408,6 +408,8 @@ print_sweep(const json_t *reply, double seconds)
 	if (get_count(reply, "refused"))
 		admin_key_print(", %lld refused", get_count(reply, "refused"));
 	admin_key_print("\n");
+	if (get_string(reply, "server_warning"))
+		admin_key_print("Warning: %s.\n", get_string(reply, "server_warning"));
 }
 
 /* Runs admin.secure and prints the result. Returns 0 only if every znode is now restricted to the access keys. */
@@ -417,6 +419,7 @@ secure_and_report(json_t *request)
 	const int64_t began_ms = cli_now();
 	json_t *reply;
 
+	put_bool(request, "check_versions", !silent);
 	if (secure_tree(request, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	if (!silent)

@@ -125,10 +125,16 @@ print_finding(const json_t *finding, int others)
 	wrap_end();
 }
 
-/* Large logs are only a note, because zkq does not know the size of the disk. A full disk stops the server, though. */
+/*
+ * Large logs are only a note, because zkq does not know the size of the disk. A full disk stops the server, though, so
+ * that note is important, and so is the one that the logs are unchecked. The latter would make cron send mail about a
+ * healthy cluster, so --quiet omits it.
+ */
 static bool
 is_important(const json_t *finding)
 {
+	if (has_string(finding, "code", "ServerDetailsDenied"))
+		return !settings.quiet;
 	return !has_any(finding, "level", "ok note") || has_string(finding, "code", "LogsLarge");
 }
 

@@ -7,13 +7,17 @@
  */
 #include "config.h"
 
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/words.h"
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/finding.h"
 #include "lib/handle/handle.h"
 
 #define QUOTAS "/zookeeper/quota"
+#define NEARLY_FULL_PERCENT 95
 
 /* The children of a queue that only submitters fill. */
 static const char *const submitted[] = { "tasks", "inbox", "keys", "classes", "jobs", "requests", "schedules" };
@@ -22,33 +26,50 @@ static const char *const submitted[] = { "tasks", "inbox", "keys", "classes", "j
 /* ---- reading ---- */
 
 /*
- * Returns whether the data of a quota, such as "count=-1,bytes=-1=;byteHardLimit=9;countHardLimit=-1", has a hard
- * limit.
+ * Returns the number after key, or a negative one if there is none. The limits of a quota have the form
+ * "count=-1,bytes=-1=;byteHardLimit=9;countHardLimit=-1", and its stats "count=1,bytes=5".
  */
-static bool
-has_hard_limit(struct arena *arena, const struct raw_reply *reply)
+static long long
+read_number(const char *text, const char *key)
 {
-	static const char key[] = "HardLimit=";
+	const char *at = strstr(text, key);
 
-	if (reply->rc != RC_OK)
-		return false;
-	const char *text = arena_copy(arena, reply->data, reply->len);
+	return at ? strtoll(at + strlen(key), NULL, 10) : UNKNOWN;
+}
 
-	for (const char *at = strstr(text, key); at; at = strstr(at + 1, key))
-		if (at[strlen(key)] != '-')
-			return true;
-	return false;
+/* arg is the index of the quota. */
+static void
+on_quota_stats(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated)
+{
+	struct doctor *doctor = context;
+
+	if (reply->rc == RC_OK)
+		put_string(json_array_get(doctor->facts.quotas, arg), "stats",
+		    arena_copy(&doctor->call->arena, reply->data, reply->len));
 }
 
 static void
 on_quota(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct doctor *doctor = context;
-	const char *path = strstr(request->path, QUOTAS) + strlen(QUOTAS);
+	struct arena *arena = &doctor->call->arena;
 
-	if (has_hard_limit(&doctor->call->arena, reply))
-		add_string(doctor->facts.quotas,
-		    arena_copy(&doctor->call->arena, path, (size_t)(strrchr(path, '/') - path)));
+	if (reply->rc != RC_OK)
+		return;
+	const char *limits = arena_copy(arena, reply->data, reply->len);
+	if (read_number(limits, "byteHardLimit=") < 0 && read_number(limits, "countHardLimit=") < 0)
+		return;
+
+	const char *start = strstr(request->path, QUOTAS) + strlen(QUOTAS);
+	const char *path = arena_copy(arena, start, (size_t)(strrchr(start, '/') - start));
+	const char *stats = arena_printf(arena, QUOTAS "%s/zookeeper_stats", path);
+	json_t *quota = add_value(doctor->facts.quotas, json_object());
+
+	put_string(quota, "path", path);
+	put_string(quota, "limits", limits);
+	call_send(doctor->call, &(struct raw_request){ .kind = REQ_GET, .path = stats }, on_quota_stats, doctor,
+	    json_array_size(doctor->facts.quotas) - 1);
 }
 
 static void
@@ -88,14 +109,15 @@ doctor_read_quotas(struct doctor *doctor)
 	struct facts *facts = &doctor->facts;
 	struct arena *arena = &doctor->call->arena;
 
-	/* The quotas are outside of a chroot. */
-	if (doctor->call->handle->chroot[0])
-		return ZKQ_OK;
 	facts->quotas = json_array();
+	/* The root includes a chroot, on which the ensemble's operator may have set a quota. */
+	for (const char *slash = strchr(facts->root + 1, '/'); slash; slash = strchr(slash + 1, '/'))
+		fetch_quota(doctor, arena_copy(arena, facts->root, (size_t)(slash - facts->root)));
 	fetch_quota(doctor, facts->root);
 	fetch_quota(doctor, arena_printf(arena, "%s/queues", facts->root));
 	EACH_ITEM (queue, facts->queues) {
 		fetch_quota(doctor, queue_path(arena, facts, queue, NULL));
+		fetch_quota(doctor, queue_path(arena, facts, queue, "done"));
 		for (size_t i = 0; i < SUBMITTED; i++)
 			fetch_quota(doctor, queue_path(arena, facts, queue, submitted[i]));
 	}
@@ -104,18 +126,47 @@ doctor_read_quotas(struct doctor *doctor)
 
 /* ---- the check ---- */
 
-/* Returns the path of a znode that has a hard quota and contains the queue's results, or NULL. */
-static const char *
-find_wide_quota(const struct checker *checker, const json_t *queue)
+/* Returns whether the subtree of path has the results of a queue. */
+static bool
+covers_results(const struct checker *checker, const char *path)
 {
-	const struct facts *facts = checker->facts;
-	const char *const paths[] = { facts->root, arena_printf(checker->arena, "%s/queues", facts->root),
-		queue_path(checker->arena, facts, queue, NULL) };
+	const char *prefix = arena_printf(checker->arena, "%s/", path);
 
-	for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
-		if (contains_string(facts->quotas, paths[i]))
-			return paths[i];
-	return NULL;
+	EACH_ITEM (queue, checker->facts->queues)
+		if (has_prefix(queue_path(checker->arena, checker->facts, queue, "done/"), prefix))
+			return true;
+	return false;
+}
+
+static bool
+has_quota(const struct facts *facts, const char *path)
+{
+	EACH_ITEM (quota, facts->quotas)
+		if (has_string(quota, "path", path))
+			return true;
+	return false;
+}
+
+/* The probes of check_permissions() have no data, so they pass a quota on bytes that is exhausted. */
+static void
+check_quota_use(const struct checker *checker, const json_t *quota)
+{
+	static const struct {
+		const char *limit, *used, *unit;
+	} kinds[] = { { "byteHardLimit=", "bytes=", "bytes" }, { "countHardLimit=", "count=", "znodes" } };
+
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+		const long long limit = read_number(get_string_or(quota, "limits", ""), kinds[i].limit);
+		const long long used = read_number(get_string_or(quota, "stats", ""), kinds[i].used);
+		const double percent = limit > 0 ? MIN((double)used * 100 / (double)limit, 100) : 100;
+
+		if (limit >= 0 && used >= 0 && percent >= NEARLY_FULL_PERCENT)
+			REPORT(checker, LEVEL_WARNING, "QuotaNearlyFull", "{path}",
+			    "{used_percent}% of its hard ZooKeeper quota of {limit} {unit} is used; when it is "
+			    "exhausted, workers cannot write results",
+			    "raise it in zkCli.sh: see listquota and setquota", quota,
+			    { NUMBER("used_percent", percent), NUMBER("limit", limit), TEXT("unit", kinds[i].unit) });
+	}
 }
 
 static void
@@ -126,13 +177,19 @@ check_queue_quotas(const struct checker *checker)
 	const char *missing = NULL;
 	int count = 0;
 
-	EACH_ITEM (queue, facts->queues) {
+	EACH_ITEM (quota, facts->quotas) {
+		if (!covers_results(checker, get_string(quota, "path")))
+			continue;
 		if (!wide)
-			wide = find_wide_quota(checker, queue);
+			wide = get_string(quota, "path");
+		check_quota_use(checker, quota);
+	}
+
+	EACH_ITEM (queue, facts->queues) {
 		for (size_t i = 0; i < SUBMITTED; i++) {
 			const char *path = queue_path(checker->arena, facts, queue, submitted[i]);
 
-			if (contains_string(facts->quotas, path))
+			if (has_quota(facts, path))
 				continue;
 			if (!missing)
 				missing = path;

@@ -10,6 +10,7 @@
 
 #include "core/model/limits.h"
 #include "lib/diagnosis/finding.h"
+#include "lib/methods/admin/known_bugs.h"
 #include "zk/zk.h"
 
 #define CLOCK_OFF_MS 1000  /* more than a slow network explains */
@@ -20,14 +21,20 @@
 /* With purging, even a flood of tasks leaves only about 6 GB. */
 #define LOGS_LARGE (INT64_C(10) << 30)
 #define DATA_LARGE (1LL << 30) /* servers hold all of it on their heap, and send it to each other */
-#define SPARE_CONNECTIONS 10   /* for the commands of users on a host */
+#define CONNECTIONS_FEW 200    /* a user can easily have this many commands waiting on one host */
+#define CONNECTIONS_ENOUGH 300
 #define SESSION_SHORT_MS 4000
+#define SESSION_LONGEST_MS (10 * 60 * 1000) /* the daemons accept no longer session-timeout */
 
 #define SERVER(server) TEXT("server", (server)->name)
 #define TIMEOUTS(facts) \
 	SECONDS("granted_seconds", (facts)->granted_ms), SECONDS("requested_seconds", (facts)->requested_ms)
 #define DIRECTION(offset_ms) TEXT("direction", (offset_ms) > 0 ? "ahead of" : "behind")
 #define NAME_ALL_SERVERS "list all servers in --zk (ZKQ_ZK, zkq.conf)"
+/* A whole line would replace the commands that other programs need, such as ruok. */
+#define TO_WHITELIST " to 4lw.commands.whitelist in zoo.cfg, and keep the commands that are listed there"
+#define SET_TIMEOUT "set session-timeout = {session_timeout} for the dispatchers and workers"
+#define REPLACED_LATER "; a lost machine is then replaced later"
 #define SEPARATE_DISK "give its transaction log (dataLogDir) a disk of its own"
 
 static int
@@ -66,8 +73,8 @@ check_server(const struct checker *checker, const struct fact_server *server)
 		    "see its log: it is not part of a quorum", .values = { SERVER(server) });
 	else if (server->srvr == NOT_ALLOWED)
 		REPORT(checker, LEVEL_NOTE, "ServerStatusDenied", "{server}",
-		    "reachable, but its four-letter command srvr is disabled",
-		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr", .values = { SERVER(server) });
+		    "reachable, but its four-letter command srvr is disabled", "add srvr" TO_WHITELIST,
+		    .values = { SERVER(server) });
 	else if (server->srvr == NOT_ANSWERED)
 		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
 		    "see its log: it may be hung, overloaded or in a long garbage collection; or this port belongs "
@@ -122,42 +129,17 @@ check_ensemble(const struct checker *checker)
 		    .values = { NUMBER("servers", facts->server_count), NUMBER("reachable", count_reachable(facts)) });
 }
 
-static const struct known_bug {
-	int from[3], below[3]; /* the affected versions */
-	enum level level;
-	const char *problem, *upgrade;
-} known_bugs[] = {
-	{ { 0, 0, 0 }, { 3, 5, 0 }, LEVEL_ERROR, "too old: zkq needs 3.5", "3.8.5 or 3.9.4" },
-	{ { 3, 5, 0 }, { 3, 6, 0 }, LEVEL_WARNING, "no longer maintained", "3.8.5 or 3.9.4" },
-	{ { 3, 6, 0 }, { 3, 8, 5 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
-	    "3.8.5 or 3.9.4" },
-	{ { 3, 9, 0 }, { 3, 9, 2 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
-	    "3.9.4" },
-	{ { 3, 9, 3 }, { 3, 9, 4 }, LEVEL_WARNING, "can lose data (ZOOKEEPER-4925)", "3.9.4" },
-};
-
-static int
-compare_versions(const int a[3], const int b[3])
-{
-	for (int i = 0; i < 3; i++)
-		if (a[i] != b[i])
-			return a[i] < b[i] ? -1 : 1;
-	return 0;
-}
-
 static void
 check_known_bugs(const struct checker *checker, const struct fact_server *server)
 {
-	for (size_t i = 0; i < sizeof known_bugs / sizeof *known_bugs; i++) {
-		const struct known_bug *bug = &known_bugs[i];
+	const struct known_bug *bug = NULL;
 
-		if (compare_versions(server->version, bug->from) >= 0 &&
-		    compare_versions(server->version, bug->below) < 0)
-			REPORT(checker, bug->level, "ServerOutdated", "{server}", "{version} {problem}",
-			    "upgrade it to {upgrade}",
-			    .values = { SERVER(server), TEXT("version", version_of(checker, server)),
-				TEXT("problem", bug->problem), TEXT("upgrade", bug->upgrade) });
-	}
+	while ((bug = known_bugs_find(server->version, bug)))
+		REPORT(checker, bug->kind == BUG_UNSUPPORTED ? LEVEL_ERROR : LEVEL_WARNING, "ServerOutdated",
+		    "{server}", "{version} {problem}",
+		    bug->kind == BUG_NEW_ACL ? "upgrade it to {upgrade}; " NEW_ACL_RECOVERY : "upgrade it to {upgrade}",
+		    .values = { SERVER(server), TEXT("version", version_of(checker, server)),
+			TEXT("problem", bug->problem), TEXT("upgrade", bug->upgrade) });
 }
 
 void
@@ -173,10 +155,10 @@ check_versions(const struct checker *checker)
 		if (server->keeper && !(first && first->keeper))
 			REPORT(checker, LEVEL_NOTE, "ClickHouseKeeper", "{server}",
 			    "ClickHouse Keeper: it does not report its syncLimit and tickTime",
-			    "check in its configuration that a partitioned server stops serving within a quarter of "
-			    "the session timeout",
+			    "give the daemons a session-timeout of four times the period for which a partitioned server "
+			    "keeps serving" REPLACED_LATER,
 			    .values = { SERVER(server) });
-		if (first && compare_versions(first->version, server->version) != 0)
+		if (first && memcmp(first->version, server->version, sizeof first->version) != 0)
 			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}",
 			    "runs a different version than {other}",
 			    "fine while upgrading; afterwards, use one version",
@@ -187,40 +169,81 @@ check_versions(const struct checker *checker)
 	}
 }
 
+struct server_count {
+	const struct fact_server *first;
+	int count;
+};
+
+/* Counts the server if it has refused a command, or has answered only srvr. */
+static void
+count_missing(struct server_count *missing, const struct fact_server *server, enum word_fact word)
+{
+	if (word == ANSWERED || (word == NOT_ANSWERED && server->srvr != ANSWERED))
+		return;
+	if (missing->count++ == 0)
+		missing->first = server;
+}
+
 void
 check_four_letter(const struct checker *checker)
 {
-	const struct fact_server *first = NULL;
-	int count = 0;
+	struct server_count conf = { 0 }, mntr = { 0 };
 
 	for (int i = 0; i < checker->facts->server_count; i++) {
 		const struct fact_server *server = &checker->facts->servers[i];
-		const bool has_status = !server->why && server->srvr == ANSWERED;
-		const bool has_details = server->conf == ANSWERED && server->mntr == ANSWERED;
 
-		if (!has_status || has_details)
-			continue;
-		if (!first)
-			first = server;
-		count++;
+		count_missing(&conf, server, server->conf);
+		count_missing(&mntr, server, server->mntr);
 	}
 
-	if (first)
+	if (conf.first)
 		REPORT(checker, LEVEL_NOTE, "ServerDetailsDenied", "{server}< and {others} more>",
-		    "configuration and counters are not available",
-		    "to also check limits, disks and sizes, temporarily set in zoo.cfg: "
-		    "4lw.commands.whitelist=srvr,conf,mntr",
-		    .values = { SERVER(first), NUMBER("others", count - 1) });
+		    "without the command conf, the size of the logs and maxClientCnxns are unchecked",
+		    "purging must be on (autopurge.purgeInterval), which no server reports; to check the rest, add "
+		    "{commands}" TO_WHITELIST,
+		    .values = { SERVER(conf.first), NUMBER("others", conf.count - 1),
+			TEXT("commands", mntr.first ? "conf and mntr" : "conf") });
+	else if (mntr.first)
+		REPORT(checker, LEVEL_NOTE, "ServerCountersDenied", "{server}< and {others} more>",
+		    "without the command mntr, slow disks, file descriptors and the size of the data are unchecked",
+		    "add mntr" TO_WHITELIST, .values = { SERVER(mntr.first), NUMBER("others", mntr.count - 1) });
 }
 
-/* Returns the first server that has reported its configuration, or NULL. */
-static const struct fact_server *
-first_with_conf(const struct facts *facts)
+/* Returns the value "session_timeout", in the syntax of zkq.conf. */
+static struct finding_value
+format_timeout(const struct checker *checker, long long ms)
 {
+	const char *text =
+	    ms % 1000 ? arena_printf(checker->arena, "%lldms", ms) : arena_printf(checker->arena, "%llds", ms / 1000);
+
+	return (struct finding_value)TEXT("session_timeout", text);
+}
+
+/* Returns the longest time for which a partitioned server can keep serving, or 0 if no server has reported it. */
+static int64_t
+find_stale_ms(const struct facts *facts)
+{
+	int64_t stale_ms = 0;
+
+	for (int i = 0; i < facts->server_count; i++) {
+		const struct fact_server *server = &facts->servers[i];
+
+		if (server->tick_ms > 0)
+			stale_ms = MAX(stale_ms, MIN(server->sync_limit, INT32_MAX) * MIN(server->tick_ms, INT32_MAX));
+	}
+	return stale_ms;
+}
+
+/* Returns the longest session timeout that a daemon can get from every server. */
+static int64_t
+find_longest_timeout_ms(const struct facts *facts)
+{
+	int64_t longest_ms = facts->granted_ms < facts->requested_ms ? facts->granted_ms : SESSION_LONGEST_MS;
+
 	for (int i = 0; i < facts->server_count; i++)
-		if (facts->servers[i].tick_ms > 0)
-			return &facts->servers[i];
-	return NULL;
+		if (facts->servers[i].max_session_ms > 0)
+			longest_ms = MIN(longest_ms, facts->servers[i].max_session_ms);
+	return longest_ms;
 }
 
 static void
@@ -231,37 +254,45 @@ check_session_timeout(const struct checker *checker)
 	if (facts->granted_ms < facts->requested_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session timeout",
 		    "{granted_seconds} granted instead of {requested_seconds}",
-		    "in zoo.cfg: maxSessionTimeout={suggested_ms} (its default is 20 x tickTime)",
-		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->requested_ms * 4) });
-	else if (facts->granted_ms > facts->requested_ms)
-		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session timeout",
-		    "{granted_seconds} granted instead of {requested_seconds}: lost daemons are detected later",
-		    "in zoo.cfg: lower tickTime or minSessionTimeout", .values = { TIMEOUTS(facts) });
+		    "the daemons get at most session-timeout = {session_timeout}, so keep their machines from stalling "
+		    "for that long",
+		    .values = { TIMEOUTS(facts), format_timeout(checker, facts->granted_ms) });
 	else if (facts->granted_ms < SESSION_SHORT_MS)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutShort", "session timeout",
 		    "{granted_seconds}: a daemon that stalls for this long loses its session", "request 10s",
 		    .values = { TIMEOUTS(facts) });
-	else
+	else if (facts->granted_ms == facts->requested_ms)
 		REPORT(checker, LEVEL_OK, "SessionOk", "session timeout",
 		    "{granted_seconds} as requested<, with {server}>",
 		    .values = { TIMEOUTS(facts), TEXT("server", facts->server) });
 }
 
-/* A partitioned server should stop serving within a quarter of the session timeout. */
+/*
+ * Names the session timeout that fits the ensemble: a partitioned server should stop serving within a quarter of it.
+ * The advice never changes the timing of the servers, because their other clients depend on it. It is only a note,
+ * because the daemons do not publish their own timeouts, and may have this one already.
+ */
 static void
-check_sync_limit(const struct checker *checker)
+propose_session_timeout(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	const struct fact_server *conf = first_with_conf(facts);
+	const int64_t stale_ms = find_stale_ms(facts);
+	const int64_t fitting_ms = MIN(4 * MIN(stale_ms, SESSION_LONGEST_MS), find_longest_timeout_ms(facts));
 
-	if (!conf || conf->sync_limit * conf->tick_ms <= facts->granted_ms / 4)
-		return;
-	const int64_t suggested = facts->granted_ms / 4 / conf->tick_ms;
-	REPORT(checker, LEVEL_NOTE, "SyncLimitHigh", "syncLimit",
-	    "{sync_limit} x {tick_ms} ms: a partitioned server can serve stale data for up to {stale_seconds}",
-	    "in zoo.cfg: syncLimit={suggested}, or raise the session timeout of the daemons",
-	    .values = { NUMBER("sync_limit", conf->sync_limit), NUMBER("tick_ms", conf->tick_ms),
-		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms), NUMBER("suggested", MAX(suggested, 1)) });
+	if (stale_ms > facts->granted_ms / 4)
+		REPORT(checker, LEVEL_NOTE, "SyncLimitHigh", "session timeout",
+		    "a partitioned server can serve stale data for up to {stale_seconds}, which is more than a "
+		    "quarter of {granted_seconds}",
+		    fitting_ms > facts->requested_ms ? "unless you have done so, " SET_TIMEOUT REPLACED_LATER
+						     : "the servers grant at most session-timeout = {session_timeout}",
+		    .values = { SECONDS("stale_seconds", stale_ms), format_timeout(checker, fitting_ms),
+			SECONDS("granted_seconds", facts->granted_ms) });
+	else if (facts->granted_ms > facts->requested_ms)
+		REPORT(checker, LEVEL_NOTE, "SessionTimeoutRaised", "session timeout",
+		    "{granted_seconds} granted instead of {requested_seconds}",
+		    "session-timeout = {session_timeout} fits these servers, and the daemons get it by "
+		    "themselves" REPLACED_LATER,
+		    .values = { TIMEOUTS(facts), format_timeout(checker, facts->granted_ms) });
 }
 
 void
@@ -281,53 +312,34 @@ check_session(const struct checker *checker)
 		    .values = { TEXT("error", facts->connect_error) });
 	} else {
 		check_session_timeout(checker);
-		check_sync_limit(checker);
+		propose_session_timeout(checker);
 	}
-}
-
-static void
-count_by_host(json_t *counts, const json_t *daemons)
-{
-	EACH_ITEM (daemon, daemons)
-		if (get_string(daemon, "host"))
-			add_int(counts, get_string(daemon, "host"), 1);
-}
-
-/* Returns the largest number of dispatchers and workers on one host. */
-static int64_t
-count_most_daemons(const struct facts *facts)
-{
-	json_auto_t *counts = json_object();
-	const char *host;
-	const json_t *count;
-	int64_t most = 0;
-
-	count_by_host(counts, facts->dispatchers);
-	count_by_host(counts, facts->workers);
-	json_object_foreach (counts, host, count)
-		most = MAX(most, json_integer_value(count));
-	return most;
 }
 
 void
 check_connections(const struct checker *checker)
 {
-	const struct facts *facts = checker->facts;
-	const struct fact_server *conf = first_with_conf(facts);
-	const int64_t daemons = count_most_daemons(facts);
+	const struct fact_server *strictest = NULL;
+	bool known = false;
 
-	if (!conf || conf->max_connections == UNKNOWN)
-		return;
-	if (conf->max_connections > 0 && conf->max_connections < daemons + SPARE_CONNECTIONS)
+	for (int i = 0; i < checker->facts->server_count; i++) {
+		const struct fact_server *server = &checker->facts->servers[i];
+
+		known |= server->max_connections != UNKNOWN;
+		if (server->max_connections > 0 && (!strictest || server->max_connections < strictest->max_connections))
+			strictest = server;
+	}
+
+	if (strictest && strictest->max_connections < CONNECTIONS_FEW)
 		REPORT(checker, LEVEL_WARNING, "MaxConnectionsLow", "maxClientCnxns",
-		    "{max} connections from one address are allowed; one host has {daemons} daemons",
-		    "in zoo.cfg: maxClientCnxns=0, or at least {suggested}",
-		    .values = { NUMBER("max", conf->max_connections), NUMBER("daemons", daemons),
-			NUMBER("suggested", daemons + 5 * SPARE_CONNECTIONS) });
-	else
-		REPORT(checker, LEVEL_OK, "MaxConnectionsOk", "maxClientCnxns",
-		    conf->max_connections ? "{max}" : "0: no limit",
-		    .values = { NUMBER("max", conf->max_connections) });
+		    "{server} allows {max} {max|connection|connections} from one address; each waiting zkq command "
+		    "takes one, so they can lock out the other clients of their host",
+		    "in zoo.cfg: maxClientCnxns={suggested}",
+		    .values = { SERVER(strictest), NUMBER("max", strictest->max_connections),
+			NUMBER("suggested", CONNECTIONS_ENOUGH) });
+	else if (known)
+		REPORT(checker, LEVEL_OK, "MaxConnectionsOk", "maxClientCnxns", strictest ? "{max}" : "0: no limit",
+		    .values = { NUMBER("max", strictest ? strictest->max_connections : 0) });
 }
 
 void

@@ -58,6 +58,7 @@ parse_server(struct arena *arena, const struct four_letter_server *response, str
 		.tick_ms = UNKNOWN,
 		.sync_limit = UNKNOWN,
 		.max_connections = UNKNOWN,
+		.max_session_ms = UNKNOWN,
 		.disk_bytes = UNKNOWN,
 		.data_bytes = UNKNOWN,
 		.slow_syncs = UNKNOWN,

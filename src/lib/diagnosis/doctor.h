@@ -20,7 +20,7 @@ int doctor_read_root(struct doctor *doctor);
 int doctor_find_denied(struct doctor *doctor);
 /* znodes.c: examines ACLs, sizes, names and clocks and, unless facts.dry_run is set, permissions. */
 int doctor_read_znodes(struct doctor *doctor);
-/* check_quotas.c: reads the ZooKeeper quotas of the queues in facts.queues. */
+/* check_quotas.c: reads the ZooKeeper quotas on and above the queues in facts.queues. */
 int doctor_read_quotas(struct doctor *doctor);
 /* tasks.c: reads the daemons, queues, schedules and their problems. Also returns ZKQ_ENOTREE or ZKQ_ENOAUTH. */
 int doctor_read_tasks(struct doctor *doctor);

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define KEEPER "ClickHouse Keeper version: v"
+#include "lib/methods/admin/known_bugs.h"
 
 /* The rest of the line that begins with key, or NULL. */
 static const char *
@@ -43,16 +43,6 @@ number_of(const char *text, const char *key)
 	return end == value || number < 0 ? UNKNOWN : number;
 }
 
-/* Parses a version such as "3.8.0-..., built on ...". */
-static void
-read_version(struct fact_server *server, const char *text)
-{
-	int parts[3];
-
-	if (text && sscanf(text, "%5d.%5d.%5d", &parts[0], &parts[1], &parts[2]) == 3)
-		memcpy(server->version, parts, sizeof parts);
-}
-
 void
 facts_read_srvr(struct fact_server *server, const char *text, struct arena *arena)
 {
@@ -60,8 +50,7 @@ facts_read_srvr(struct fact_server *server, const char *text, struct arena *aren
 	const char *mode = line_of(text, "Mode: ");
 
 	server->idle = strstr(text, "not currently serving requests") != NULL;
-	server->keeper = line_of(text, KEEPER) != NULL;
-	read_version(server, line_of(text, server->keeper ? KEEPER : "Zookeeper version: "));
+	server->keeper = known_bugs_read_version(text, server->version);
 	if (latency && strchr(latency, '/'))
 		server->latency_avg_ms = strtod(strchr(latency, '/') + 1, NULL);
 	server->outstanding = number_of(text, "Outstanding: ");
@@ -74,6 +63,7 @@ facts_read_conf(struct fact_server *server, const char *text)
 {
 	server->tick_ms = number_of(text, "tickTime=");
 	server->sync_limit = number_of(text, "syncLimit=");
+	server->max_session_ms = number_of(text, "maxSessionTimeout=");
 	server->max_connections = number_of(text, "maxClientCnxns=");
 	/* The two directories are usually the same, and some versions of ZooKeeper exchange their sizes. */
 	server->disk_bytes = MAX(number_of(text, "dataLogSize="), number_of(text, "dataDirSize="));

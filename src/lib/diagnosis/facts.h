@@ -38,6 +38,7 @@ struct fact_server {
 	double latency_avg_ms;
 	int64_t outstanding;
 	int64_t tick_ms, sync_limit, max_connections;          /* from conf */
+	int64_t max_session_ms;                                /* likewise */
 	int64_t disk_bytes;                                    /* of transaction logs and snapshots; from conf */
 	bool in_tmp;                                           /* the data is in /tmp, where a reboot removes it */
 	int64_t data_bytes, slow_syncs, open_files, max_files; /* from mntr */
@@ -120,7 +121,7 @@ struct facts {
 	json_t *violations;     /* the findings of admin.fsck about the structure */
 	json_t *permissions;    /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */
 	json_t *clocks;         /* "worker" and "offset_seconds", its clock minus the server's */
-	json_t *quotas;         /* the paths in the tree that have a hard ZooKeeper quota; NULL = unknown */
+	json_t *quotas;         /* hard ZooKeeper quotas: "path", and the data "limits" and "stats"; NULL = unknown */
 	const char *quota_open; /* a znode that defines such a quota and that every client may change, or NULL */
 	json_t *parents;        /* "path" and "children" of znodes with more than CHILDREN_MANY */
 };

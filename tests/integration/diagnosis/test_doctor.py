@@ -141,6 +141,8 @@ class Doctor(unittest.TestCase):
             cluster.ensemble.start()
             _, items = examine(cluster)
             self.one(items, "note", "words", server.endpoint)
+            self.assertIn("purging must be on", " ".join(cluster.zkq("doctor").stdout.split()))
+            self.assertNotIn("purging", cluster.zkq("doctor", "--quiet").stdout)
             self.one(items, "error", "requests", "refuses requests of 900000 bytes")
             self.one(items, "warning", "session", "5.0 s granted instead of 10.0 s")
             server_alive = server.mode()
@@ -191,6 +193,13 @@ class Doctor(unittest.TestCase):
             )
             rotated = cluster.zkq("admin", "key", "--new")
             self.assertEqual(rotated.returncode, 0, rotated.stderr)
+            affected = bool(found(items, "warning", "version", "ZOOKEEPER-4846"))
+            self.assertEqual("a change of keys can trigger that bug" in rotated.stdout, affected, rotated.stdout)
+            secure = "admin", "secure", "--dry-run"
+            self.assertEqual("ZOOKEEPER-4846" in cluster.zkq(*secure).stdout, affected)
+            self.assertEqual("server_warning" in json.loads(cluster.zkq(*secure, "--json").stdout), affected)
+            self.assertEqual(cluster.zkq(*secure, "--quiet").stdout, "")
+            self.assertNotIn("ZOOKEEPER-4846", cluster.zkq("admin", "key").stdout)
             self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have the newest key")
             cluster.environment["ZKQ_CONFIG"] = "/dev/null"
             code, items = examine(cluster)

@@ -257,3 +257,16 @@ class Sharing(unittest.TestCase):
             self.assertEqual(findings(), ["QuotasOk"])
             cluster.client.create("/zookeeper/quota%s/zookeeper_limits" % QUEUE, limits)
             self.assertEqual(findings(), ["QuotaTooWide", "QuotaUnprotected"])
+            # The server begins to count when this znode is created.
+            cluster.client.create("/zookeeper/quota%s/zookeeper_stats" % QUEUE, b"count=0,bytes=0")
+            self.assertEqual(findings(), ["QuotaTooWide", "QuotaUnprotected"])
+            cluster.client.create(QUEUE + "/done/large", bytes(950000))
+            self.assertEqual(findings(), ["QuotaNearlyFull", "QuotaTooWide", "QuotaUnprotected"])
+
+            # A quota above the root counts too, even if it is that of a chroot.
+            cluster.client.create("/tenant", bytes(950000))
+            cluster.client.create("/zookeeper/quota/tenant/zookeeper_limits", limits, makepath=True)
+            cluster.client.create("/zookeeper/quota/tenant/zookeeper_stats", b"count=0,bytes=0")
+            cluster.environment["ZKQ_ZK"] = cluster.ensemble.connect_string + "/tenant"
+            self.zkq(cluster, "admin", "init")
+            self.assertEqual(findings(), ["QuotaNearlyFull", "QuotaTooWide", "QuotaUnprotected"])

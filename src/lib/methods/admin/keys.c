@@ -27,6 +27,7 @@
 #include "lib/methods/admin/key_daemons.h"
 #include "lib/methods/admin/key_pins.h"
 #include "lib/methods/admin/key_root.h"
+#include "lib/methods/admin/known_bugs.h"
 
 int
 keys_seal_root(struct zkq_call *call)
@@ -308,6 +309,8 @@ secure_tree(struct zkq_call *call, const json_t *request)
 
 	if (error == ZKQ_OK && mode >= SWEEP_REVOKE && !sweep.refused)
 		error = key_daemons_report_lost_workers(call);
+	if (error == ZKQ_OK && get_bool(request, "check_versions"))
+		put_string(call->reply, "server_warning", known_bugs_check_key_change(call));
 	return error;
 }
 
@@ -426,6 +429,7 @@ const struct method method_admin_secure = {
 		{ .name = "keys_base64", .type = PARAM_STRING },
 		{ .name = "dry_run", .type = PARAM_BOOLEAN },
 		{ .name = "force", .type = PARAM_BOOLEAN },
+		{ .name = "check_versions", .type = PARAM_BOOLEAN },
 		{ .name = "progress", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
