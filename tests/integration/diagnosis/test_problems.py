@@ -132,7 +132,7 @@ class Problems(unittest.TestCase):
         self.assertEqual([item["code"] for item in findings if item["level"] == "error"], [], "the setup is sound")
         status, doctor = zkq(cluster, "status", "--count=1"), zkq(cluster, "doctor")
         self.assertRegex(status, r"\A%d problems need attention" % len(PLANTED))
-        self.assertNotRegex(doctor, r"(?m)^(ok|note) ")
+        self.assertEqual(re.findall(r"(?m)^(?:ok|note) +\S+ ([^,\n]*)", doctor), ["without the command conf"])
         observations = re.findall(r"(?m)^warning +queue .*?: (.*)", doctor)
         self.assertEqual(len(observations), len(set(observations)), doctor)
         for row in problems:
