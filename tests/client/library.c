@@ -114,11 +114,12 @@ static void
 make_tree(void)
 {
 	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
+	struct record root = { .kind = REC_ROOT, .root = { .format = TREE_FORMAT, .cluster = "test" } };
 	struct record tail = { .kind = REC_TAIL };
 	struct zk_request *multi = plan_multi(&plan, "test", 0, 0);
 
 	for (int i = 0; i < TREE_PARTS; i++)
-		add_create(&plan, multi, tree_part(i), 0, NULL);
+		add_create(&plan, multi, tree_part(i), 0, i == 0 ? &root : NULL);
 	add_create(&plan, multi, node_of_queue(NODE_QUEUE, "default"), 0, NULL);
 	for (int i = 0; i < QUEUE_PARTS; i++)
 		add_create(&plan, multi, queue_part("default", i), 0, NULL);
