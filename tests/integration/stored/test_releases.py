@@ -76,7 +76,8 @@ class Opening:
         return pathlib.Path(self.cluster.folder, "conf/keys", name).read_text("ascii").split(":", 1)[1].strip()
 
     def continue_work(self, is_imported):
-        self.check_tree()
+        # The leader adds the ACL pins to a tree of version 1.
+        self.check_tree([] if is_imported or not os.path.basename(self.archive).startswith("1.") else ["NoPins"])
         self.cluster.client.add_auth("digest", self.read_key("admin"))
         self.cluster.store(twin=False)
         self.cluster.dispatcher("d1")
@@ -94,10 +95,10 @@ class Opening:
         if "stored_run" in self.ids:
             self.check_stored_job()
         self.check_history(is_imported)
-        self.check_tree()
+        self.check_tree([])
 
-    def check_tree(self):
-        self.assertIn(" 0 errors, 0 notes", self.zkq("admin", "fsck").stdout)
+    def check_tree(self, notes):
+        self.assertEqual([item["code"] for item in self.read_json("admin", "fsck")["items"]], notes)
         self.assertEqual(self.read_json("admin", "secure", "--dry-run")["changed"], 0)
         team_key = "--auth-file=%s/conf/keys/team" % self.cluster.folder
         self.zkq("show", team_key, self.ids["waiting"])
