@@ -425,9 +425,11 @@ START_TEST(test_tampered_pins)
 	set_acl(find_znode(blocked), widened, 2);
 	find_znode(blocked)->has_child = true;
 	find_znode(locked)->is_locked = true;
+	znodes[znode_count++] = (struct znode){ .path = PARENT "/unnamed", .is_locked = true };
 	ck_assert_str_eq(update_pins(&listed, PINS_EXACT),
 	    arena_printf(&arena, "cannot delete %s: not empty", blocked));
 	ck_assert_ptr_null(find_znode(locked));
+	ck_assert_ptr_null(find_znode(PARENT "/unnamed"));
 	ck_assert_str_eq(find_znode(blocked)->acl[0].id, "admin:new");
 	ck_assert_int_eq(check_complete(&listed), 1);
 

@@ -131,8 +131,6 @@ check_trust(const struct checker *checker)
 		    "daemons start only with --open",
 		    "remove skipACL from zoo.cfg and from the Java options of every server, and restart them",
 		    .values = { TEXT("server", facts->server_without_acls) });
-	if (facts->root_state == ROOT_FOREIGN)
-		return;
 	if (facts->trust == TREE_FOREIGN)
 		REPORT(checker, LEVEL_ERROR, "TreeNotSealed", "{path}",
 		    "is not sealed with your access key, so another client may have created it; daemons refuse it",

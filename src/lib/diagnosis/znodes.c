@@ -151,7 +151,7 @@ on_root(void *context, uint64_t arg, const struct raw_request *request, const st
 		facts->root_state = ROOT_DENIED;
 	else if (reply->rc == RC_OK)
 		facts->root_state = ROOT_FOREIGN; /* unless it can be decoded */
-	if (!decode(doctor, reply, REC_ROOT, &record))
+	if (!decode(doctor, reply, REC_ROOT, &record) || (!record.root.format && !record.root.cluster))
 		return;
 	facts->root_state = record.root.format ? ROOT_GOOD : ROOT_HALF;
 	facts->format = record.root.format;

@@ -109,6 +109,7 @@ class ForeignRoot(unittest.TestCase):
             for daemon in daemons:
                 daemon.terminate()
                 self.assertNotRegex(daemon.log(), PROPOSES_DELETION)
+                self.assertNotIn("import", daemon.log())
 
     def try_web(self, root):
         web = httpclient.Web(self.cluster, "--root=" + root, "--allow-actions")
@@ -132,7 +133,7 @@ class ForeignRoot(unittest.TestCase):
         self.check(False, b"", OPEN_ACL_UNSAFE)
 
     def test_with_keys(self):
-        self.check(True, b'{"v":1}', OPEN_ACL_UNSAFE)
+        self.check(True, b'{"v":1,"format":0}', OPEN_ACL_UNSAFE)
 
     def test_root_with_other_permissions(self):
         self.check(True, b"\xffPBUF", [make_acl("world", "anyone", read=True, write=True, create=True, delete=True)])
@@ -188,11 +189,12 @@ class ForeignRoot(unittest.TestCase):
             cluster.client.create("/empty")
             output = self.zkq("admin init --root=/empty", 78)[1]
             self.assertIn("/empty exists and is empty", output)
+            self.try_daemons("/empty", False)
             self.assertEqual(self.list_writes("/empty"), [])
             self.follow_advice(output)
 
     def test_init_explains_a_protected_parent(self):
-        with Cluster() as cluster:
+        with Cluster(own_server=True) as cluster:
             self.prepare(cluster, True)
             owner = cluster.client
             owner.add_auth("digest", "kafka:secret")
@@ -200,19 +202,21 @@ class ForeignRoot(unittest.TestCase):
             owner.create("/secured", acl=acl)
             for root in "/secured/zkq", "/secured/deep/zkq":
                 output = self.zkq("admin init --root=" + root, 77)[1]
-                self.assertIn("the ACL of %s/secured does not" % cluster.ensemble.chroot, output)
+                self.assertIn("the ACL of /secured does not", output)
                 self.assertNotIn("is not valid", output)
             path, permissions = re.search(r"create (\S+) \"\" world:anyone:(\w+)", output).groups()
             self.assertEqual(permissions, "cr")
-            self.assertEqual(path, cluster.ensemble.chroot + "/secured/zkq-parent")
-            owner.create("/secured/zkq-parent", acl=[make_acl("world", "anyone", create=True, read=True)])
+            owner.create(path, acl=[make_acl("world", "anyone", create=True, read=True)])
             self.follow_advice(output)
 
             owner.create("/unreadable", acl=acl[:1])
             self.assertIn("may belong to another application", self.zkq("admin init --root=/unreadable", 77)[1])
             output = self.zkq("admin init --zk=%s/secured/chroot" % cluster.ensemble.connect_string, 77)[1]
-            self.assertIn("create %s/secured/chroot " % cluster.ensemble.chroot, output)
+            self.assertIn("create /secured/chroot ", output)
+            output = self.zkq("admin init --zk=%s/secured --root=/other" % cluster.ensemble.connect_string, 77)[1]
+            self.assertRegex(output, "create /secured/zkq-parent .*/secured --root /zkq-parent/zkq")
 
             # An existing tree is recognized, although ZooKeeper first checks the permission to create it.
             owner.set_acls("/", acl)
             self.assertIn("unchanged", self.zkq("admin init --root=/zkq", 0)[1])
+            self.assertIn("the ACL of / does not", self.zkq("admin init --root=/other", 77)[1])

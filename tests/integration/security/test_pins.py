@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """ACL pins. Every cluster also checks rule A1 of tests/audit/README when it ends."""
+import contextlib
 import json
+import select
 import shutil
 import signal
+import socket
+import socketserver
+import threading
 
 from harness import audit, stories, txnlog
 from harness.stories import ROOT
@@ -15,6 +20,28 @@ except ImportError:
     pass  # the runner then skips all tests
 
 PINS = ROOT + "/stats/pins"
+
+
+@contextlib.contextmanager
+def imitate_version(address, version):
+    """Yields the endpoint of a proxy for a server. It reports this version, or none, to the command srvr."""
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            with contextlib.suppress(OSError), socket.create_connection(address) as server:
+                peers = {self.request: server, server: self.request}
+                while data := (source := select.select(peers, [], [])[0][0]).recv(1 << 16):
+                    if data.startswith(b"srvr"):
+                        self.request.sendall(b"Zookeeper version: %s-abc\nMode: leader\n" % version if version else b"")
+                        return
+                    peers[source].sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=[0.01]).start()
+        try:
+            yield "%s:%d" % proxy.server_address
+        finally:
+            proxy.shutdown()
 
 
 class Pins(TeamCase):
@@ -81,6 +108,7 @@ class Pins(TeamCase):
             client, expected = cluster.client, self.read_pins()
             cluster.loses_pins = True
             client.delete(min(expected))
+            client.create(PINS + "/obsolete")
             self.assertEqual(self.fsck(code=1), [("error", "MissingPin")])
             self.zkq(None, "admin", "secure")
             self.assertEqual(self.fsck(), [])
@@ -123,6 +151,9 @@ class Pins(TeamCase):
         with self.begin() as cluster:
             export = self.zkq(None, "admin", "export")
             self.assertNotIn("stats", export)
+            cluster.client.set(ROOT + "/stats", b"data")
+            self.assertIn('"path":"stats"', self.zkq(None, "admin", "export"))
+            cluster.client.set(ROOT + "/stats", b"")
             cluster.client.create(ROOT + "/stats/other", b"kept")
             export = self.zkq(None, "admin", "export")
             self.assertNotIn("stats/pins", export)
@@ -199,6 +230,24 @@ class Pins(TeamCase):
             for path in before - after:
                 self.assertLess(last_pass, ops.index((txnlog.SET_ACL, path)))
                 self.assertLess(ops.index((txnlog.SET_ACL, path)), ops.index((txnlog.DELETE, path)))
+
+    def test_change_of_keys_warns_only_of_affected_servers(self):
+        cases = {
+            (b"3.8.4",): "3.8.4",
+            (b"3.8.5", b"3.9.4"): None,
+            (None, b"3.9.4", b"3.9.3"): "3.9.3",
+            (b"3.5.9",): None,
+        }
+        cases[b"3.9.2", b"3.9.4"] = "3.9.2"
+        with self.begin() as cluster:
+            for versions, named in cases.items():
+                with contextlib.ExitStack() as stack:
+                    hosts = [stack.enter_context(imitate_version(cluster.ensemble.address, one)) for one in versions]
+                    output = self.zkq(None, "admin", "secure", "--zk=" + ",".join(hosts) + cluster.ensemble.chroot)
+                if named:
+                    self.assertRegex(output, "ZooKeeper %s on .*ZOOKEEPER-4846" % named)
+                else:
+                    self.assertNotIn("ZOOKEEPER", output)
 
     def test_open_tree_has_no_pins_until_it_is_secured(self):
         with stories.Cluster() as cluster:
