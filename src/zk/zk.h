@@ -26,7 +26,8 @@
 
 #define ZK_SASL_MESSAGE \
 	"the ZooKeeper ensemble requires SASL or another authentication that this client lacks " \
-	"(enforce.auth.enabled, sessionRequireClientSASLAuth). zkq supports Kerberos, but not DIGEST-MD5: " KERBEROS_ADVICE
+	"(enforce.auth.enabled, sessionRequireClientSASLAuth). " \
+	"zkq supports Kerberos, but not DIGEST-MD5: " KERBEROS_ADVICE
 /* Follows the path of a root for which zk_root_state() is not ZK_ROOT_USABLE. */
 #define ZK_OTHER_ROOT_MESSAGE \
 	"exists, but is not a zkq tree, and may belong to another application; choose another root (--root, ZKQ_ROOT)"

@@ -155,8 +155,8 @@ check_versions(const struct checker *checker)
 		if (server->keeper && !(first && first->keeper))
 			REPORT(checker, LEVEL_NOTE, "ClickHouseKeeper", "{server}",
 			    "ClickHouse Keeper: it does not report its syncLimit and tickTime",
-			    "give the daemons a session-timeout of four times the period for which a partitioned server "
-			    "keeps serving" REPLACED_LATER,
+			    "give the daemons a session-timeout of four times the period for which a partitioned "
+			    "server keeps serving" REPLACED_LATER,
 			    .values = { SERVER(server) });
 		if (first && memcmp(first->version, server->version, sizeof first->version) != 0)
 			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}",

@@ -273,8 +273,8 @@ explain_other_root(const struct zkq *handle, json_t *error)
 	else
 		put_format(error, "hint",
 		    "%s exists and is empty, but zkq must create its root itself. If that znode belongs to another "
-		    "application, choose another root. If it was made for zkq, use it as the parent: zkq admin init --zk %s "
-		    "--root %s/zkq",
+		    "application, choose another root. If it was made for zkq, use it as the parent: "
+		    "zkq admin init --zk %s --root %s/zkq",
 		    root, handle->connect_string, root);
 }
 

@@ -124,7 +124,7 @@ run_call(struct zkq_call *call)
 
 	if (call->method)
 		error = call_outcome(call, run_method(call));
-	/* Without an access key, a method can get all its replies together with that of the root, and never wait again. */
+	/* Without an access key, a method can get all its replies with that of the root, and never wait again. */
 	if (call->method && !call->method->offline && call_refuses_root(call)) {
 		json_object_clear(call->error);
 		json_array_clear(call->items);

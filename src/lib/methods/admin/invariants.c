@@ -262,7 +262,8 @@ report_foreign_root(const struct inspection *state)
 	if (is_foreign)
 		violation_add(state, VIOLATION_INVALID_RECORD, tree->handle->root,
 		    "cannot be read: the record of zkq is missing or damaged, so nothing below it is checked",
-		    "if this root belongs to another application, choose another one. If it is a zkq tree, " ROOT_RECORD_ADVICE);
+		    "if this root belongs to another application, choose another one. "
+		    "If it is a zkq tree, " ROOT_RECORD_ADVICE);
 	return is_foreign;
 }
 

@@ -86,7 +86,7 @@ are_same_keys(const struct keys *a, const struct keys *b)
 	return a->count == b->count && key_root_count_common(a, b) == a->count;
 }
 
-/* Like apply_change(). If that changes the keys, also pins their ACLs, before any program can create znodes with them. */
+/* Like apply_change(). If that changes the keys, also pins their ACLs before any program can use them. */
 static int
 prepare_change(struct sweep *sweep, struct rec_root *root)
 {
@@ -440,8 +440,8 @@ explain_refused_creation(struct sweep *sweep)
 		    "ask its owner to run 'create %s \"\" world:anyone:cr' in zkCli.sh, and try again", handle->chroot);
 	else
 		put_format(sweep->call->error, "hint",
-		    "ask its owner to run 'create %s/zkq-parent \"\" world:anyone:cr' in zkCli.sh, and then run: zkq admin "
-		    "init --zk %s --root %s/zkq-parent/zkq",
+		    "ask its owner to run 'create %s/zkq-parent \"\" world:anyone:cr' in zkCli.sh, and then run: "
+		    "zkq admin init --zk %s --root %s/zkq-parent/zkq",
 		    path, handle->connect_string, path + strlen(handle->chroot));
 	return call_fail(sweep->call, ZKQ_ENOAUTH,
 	    "cannot create %s: the ACL of %s does not let zkq create znodes there", handle->root, *path ? path : "/");
