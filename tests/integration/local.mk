@@ -242,6 +242,7 @@ EXTRA_DIST += \
 	%D%/versions/__init__.py \
 	%D%/versions/mixed.py \
 	%D%/versions/test_options.py \
+	%D%/versions/test_pins.py \
 	%D%/versions/test_upgrade.py \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \
