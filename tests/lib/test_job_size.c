@@ -116,8 +116,11 @@ END_TEST
 
 START_TEST(scheduled_job_exceeds_waiting_max)
 {
+	/* A queue whose record names no limit has the default. */
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default", "{\"v\":1}", 0), RC_OK);
+	ck_assert_int_eq(schedule_array(21), ZKQ_OK);
 	set_waiting_max(20);
-	ck_assert_int_eq(schedule_array(21), ZKQ_ESIZE);
+	ck_assert_int_eq(schedule_array(22), ZKQ_ESIZE);
 	check_has(SECTION);
 	ck_assert_int_eq(schedule_array(20), ZKQ_OK);
 	set_waiting_max(19);

@@ -62,6 +62,12 @@ class Jobs(unittest.TestCase):
                 60,
                 "a run is missed",
             )
+            # A job of exactly that size is missed only while other tasks wait.
+            waiting = client.zkq("submit", "--where=zone==none", "true").stdout.strip()
+            cluster.client.set(ROOT + "/queues/default", b'{"v":1,"waiting_max":3}')
+            cluster.wait(lambda: "the queue was full" in client.zkq("status", "--json").stdout, 60, "the queue is full")
+            client.zkq("cancel", waiting)
+            cluster.wait(lambda: "DONE" in client.zkq("status", "--all", "--name=wide").stdout, 60, "a run succeeds")
 
     def test_refusal_names_what_fits(self):
         with Cluster() as cluster:

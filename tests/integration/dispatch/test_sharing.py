@@ -263,6 +263,21 @@ class Sharing(unittest.TestCase):
             cluster.client.create(QUEUE + "/done/large", bytes(950000))
             self.assertEqual(findings(), ["QuotaNearlyFull", "QuotaTooWide", "QuotaUnprotected"])
 
+            # A limit on the number of znodes counts too, and a soft quota does not.
+            for data, expected in (
+                (
+                    b"count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=0",
+                    "QuotaNearlyFull QuotaTooWide QuotaUnprotected",
+                ),
+                (
+                    b"count=-1,bytes=-1=;byteHardLimit=0;countHardLimit=-1",
+                    "QuotaNearlyFull QuotaTooWide QuotaUnprotected",
+                ),
+                (b"count=1,bytes=1", "QuotasOk QuotaUnprotected"),
+            ):
+                cluster.client.set("/zookeeper/quota%s/zookeeper_limits" % QUEUE, data)
+                self.assertEqual(findings(), expected.split())
+
             # A quota above the root counts too, even if it is that of a chroot.
             cluster.client.create("/tenant", bytes(950000))
             cluster.client.create("/zookeeper/quota/tenant/zookeeper_limits", limits, makepath=True)

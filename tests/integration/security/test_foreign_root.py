@@ -174,6 +174,8 @@ class ForeignRoot(unittest.TestCase):
             path = client.create(stories.QUEUE + "/inbox/t-", b'{"argv":["touch","%s/ran"]}' % cluster.folder.encode())
             cluster.wait(lambda: os.path.exists(cluster.folder + "/ran"), 60, "the task %s runs" % path)
             self.assertIn("an earlier export has it in the line with the empty path", items[0]["next"])
+            client.set(stories.ROOT, b'{"v":1,"format":2,"cluster":7}')
+            self.assertIn("an earlier export has it", self.zkq("admin fsck", 1)[1])
             (line,) = (line for line in export.splitlines() if '"path":""' in line)
             client.set(stories.ROOT, json.loads(line)["data"].encode())
             self.zkq("run true", 0)
