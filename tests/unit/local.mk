@@ -65,6 +65,7 @@ UNIT_TESTS = \
 	%D%/test_self_service \
 	%D%/test_session \
 	%D%/test_share \
+	%D%/test_sigv4 \
 	%D%/test_spawn \
 	%D%/test_stage \
 	%D%/test_submitter \
@@ -105,6 +106,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_self_service_SOURCES = %D%/test_self_service.c src/web/exchange.c src/web/own_runs.c src/web/start.c \
 	src/web/withdraw.c
 %C%_test_share_SOURCES = %D%/test_share.c tests/bench/engine.c tests/bench/engine.h
+%C%_test_sigv4_SOURCES = %D%/test_sigv4.c src/store/sigv4.c
 %C%_test_web_watch_SOURCES = %D%/test_web_watch.c src/web/layout.c src/web/watch.c
 
 # The zkq.conf of an installation on this machine must not affect the test.
