@@ -24,6 +24,13 @@ enum backend_status {
 	BACKEND_FAILED, /* see backend_error(); a write may have taken effect */
 };
 
+/* Whether put() keeps an object that another write creates at the same time, or that arrives late after a failure. */
+enum put_safety {
+	PUT_EXCLUSIVE,
+	PUT_UNTESTED, /* see test_put() */
+	PUT_MAY_REPLACE,
+};
+
 struct object_info {
 	uint64_t size;
 	int64_t modified_s; /* Unix time of the last put or touch, by the clock of the backend */
@@ -36,9 +43,13 @@ struct backend {
 	bool shared;          /* the objects outlive this machine */
 	int touch_slack_s; /* a request does not touch a piece that is younger, so its time can be this much too old */
 	size_t read_size;  /* the number of bytes at which a read is efficient */
+	_Atomic enum put_safety put_safety;
+	_Atomic bool keeps_versions; /* a remove() has shown that removed objects still take space */
 
-	/* Creates an object atomically and durably, or returns BACKEND_EXISTS. */
+	/* Creates an object atomically and durably, or returns BACKEND_EXISTS; see also put_safety. */
 	enum backend_status (*put)(const char *name, const void *data, size_t len);
+	/* Replaces PUT_UNTESTED with the answer, unless writes fail. May be NULL if put_safety has another value. */
+	void (*test_put)(void);
 	/* Like put(), but returns BACKEND_MISSING if data does not have this checksum in hexadecimal. May be NULL. */
 	enum backend_status (*put_verified)(const char *name, const void *data, size_t len, const char *sha256);
 	/* Like put(), but may use the space that free_bytes() keeps in reserve. May be NULL. */

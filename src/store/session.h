@@ -54,7 +54,10 @@ struct session *session_new(struct event_base *base, struct zkq *handle, const s
 /* Closes the handle, which withdraws the announcement and the tokens. session may be NULL. */
 void session_free(struct session *session);
 
-/* Returns whether the instance is announced. If not, it may have missed a revocation, and accepts no token. */
+/*
+ * Returns whether the instance is announced, and need not wait for another one to end. If not, it may have missed a
+ * revocation, and accepts no token.
+ */
 bool session_is_ready(const struct session *session);
 /* Returns whether a bearer token, which may be NULL, is valid. If so, fills in grant. */
 bool session_check_token(const struct session *session, const char *token, struct store_grant *grant);

@@ -27,7 +27,7 @@ struct sweep_task {
 
 /* Returns the bytes for which an object of that size counts, so that a queue's limit also bounds their number. */
 int64_t sweep_cost(uint64_t size);
-/* Reads the clock of the backend, by which the times of objects are set. */
+/* Reads the clock of the backend, by which the times of objects are set. A full backend gives an earlier time. */
 enum backend_status sweep_read_clock(int64_t *now_s);
 /* references must come from a complete scan. Deletes nothing further after the first error. */
 enum backend_status sweep_space(const char *space, struct references *references, struct sweep_task *task);

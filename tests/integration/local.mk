@@ -98,6 +98,7 @@ EXTRA_DIST += \
 	%D%/harness/hide_files.c \
 	%D%/harness/historyfiles.py \
 	%D%/harness/httpclient.py \
+	%D%/harness/imitatedbucket.py \
 	%D%/harness/inbox.py \
 	%D%/harness/leakcheck.py \
 	%D%/harness/libclient.py \

@@ -28,8 +28,14 @@ print_queue(const json_t *item)
 
 	if (settings.quiet)
 		return;
-	print_out("%s: %s %s", get_string(item, "queue"), dry_run ? "would delete" : "deleted",
-	    size_short(get_count(item, "deleted_bytes"), size));
+	if (get_count(item, "versioned_bytes"))
+		print_out(
+		    "%s: %s no space, because the bucket keeps %s of removed files as old versions (see zkq-store(8))",
+		    get_string(item, "queue"), dry_run ? "would free" : "freed",
+		    size_short(get_count(item, "versioned_bytes"), size));
+	else
+		print_out("%s: %s %s", get_string(item, "queue"), dry_run ? "would delete" : "deleted",
+		    size_short(get_count(item, "deleted_bytes"), size));
 	if (get_count(item, "recent_bytes"))
 		print_out("; kept %s that no task refers to, but that is recent (see --unused-for)",
 		    size_short(get_count(item, "recent_bytes"), size));
