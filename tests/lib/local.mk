@@ -61,7 +61,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_store_history_SOURCES = %D%/test_store_history.c %D%/store.c %D%/store.h src/store/archiver.c \
 	src/store/backend.c src/store/cleanup.c src/store/handshake.c src/store/history_compare.c \
 	src/store/history_expiry.c src/store/history_load.c src/store/history_references.c src/store/history_writer.c \
-	src/store/inventory.c src/store/references.c src/store/sweep.c
+	src/store/inventory.c src/store/references.c src/store/spill_marks.c src/store/sweep.c
 %C%_test_store_history_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_stored_change_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_stored_race_LDADD = %D%/libfixture.a $(LDADD)
