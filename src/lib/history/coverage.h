@@ -3,8 +3,8 @@
  * coverage.h: whether a list needs the history of a queue, and whether that history is complete for its period.
  *
  * The functions read only ZooKeeper, and block. Call them after the search of the results, so that they account for the
- * removals during that search. They find nothing for a queue that has no history, has been removed, or may not be read.
- * They return an error of call_await(). Times are in milliseconds since 1970, and 0 means no bound.
+ * removals during that search. They find nothing for a queue that has no records (reach.h), has been removed, or may
+ * not be read. They return an error of call_await(). Times are in milliseconds since 1970, and 0 means no bound.
  */
 #pragma once
 

@@ -8,8 +8,10 @@
 
 #include <stdlib.h>
 
+#include "core/model/horizon.h"
 #include "lib/handle/error.h"
 #include "lib/handle/requests.h"
+#include "lib/history/reach.h"
 
 const char *
 missing_cause_word(enum missing_cause cause)
@@ -37,8 +39,8 @@ int
 history_read_gaps(struct zkq_call *call, const char *queue, const struct missing_period **periods, int *count)
 {
 	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
-	const struct zk_reply *settings = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
-	const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, queue), REC_BYTES);
+	const struct reach reach = reach_request(call, queue);
+	const struct zk_reply *settings = reach.settings, *done = reach.done;
 	const struct zk_reply *note = call_get(call, node_of_queue(NODE_CURSORS, queue), REC_GAPS);
 	const struct zk_reply *store = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_STORE);
 	struct missing_period *list = arena_alloc(&call->arena, (2 * HISTORY_GAPS_MAX + 2) * sizeof *list);
@@ -51,18 +53,15 @@ history_read_gaps(struct zkq_call *call, const char *queue, const struct missing
 	if (settings->rc != RC_OK)
 		return settings->rc == RC_NONODE ? ZKQ_ENOQUEUE : error_of_rc(settings->rc);
 
-	if (has_record(settings) && queue_has_history(&settings->record.queue) && has_record(note) &&
-	    note->stat.length > 0) {
+	if (reach_has_records(call, reach, 0) && has_record(note) && note->stat.length > 0) {
 		for (int i = 0; i < note->record.gaps.count; i++) {
 			const struct history_gap gap = note->record.gaps.list[i];
 
 			list[(*count)++] = (struct missing_period){ gap.from_ms, gap.until_ms,
 				gap.lost ? MISSING_LOST : MISSING_UNRECORDED, GAP_OF_REMOVAL };
 		}
-	} else if (done->stat.length > 0) {
-		/* Every removal writes done, so the removed results have ended before that. */
-		list[(*count)++] =
-		    (struct missing_period){ 0, done->stat.mtime_ms, MISSING_UNRECORDED, GAP_OF_REMOVAL };
+	} else if (horizon_of(done) > 0) {
+		list[(*count)++] = (struct missing_period){ 0, horizon_of(done), MISSING_UNRECORDED, GAP_OF_REMOVAL };
 	}
 	if (has_record(store) && store->record.store.history_since_ms)
 		list[(*count)++] =

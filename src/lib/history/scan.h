@@ -29,7 +29,7 @@ struct history_record {
 struct history_scan {
 	/* Set by the caller: */
 	struct zkq_call *call;
-	const json_t *queues; /* an array of names; pass only those for which history_is_kept() is true */
+	const json_t *queues; /* an array of names; pass only those for which reach_has_records() is true */
 	/* The period of the tasks' ends; 0 = no bound. It selects whole days, so the visitor must check the time. */
 	int64_t since_ms, until_ms;
 	const uint32_t *only_segment; /* if not NULL, only this segment is read, and the period must have no bounds */
@@ -49,9 +49,6 @@ struct history_scan {
 	int64_t records; /* that were visited */
 	int64_t bytes;   /* of the files, as far as they were decompressed */
 };
-
-/* Sets *is_kept to whether the queue has a history. Returns an error of call_read(). */
-int history_is_kept(struct zkq_call *call, const char *queue, bool *is_kept);
 
 /*
  * Visits each task of the period once, day by day, the latest day first. Of two records of one task, only the later one

@@ -22,6 +22,7 @@
 #include "core/util/utf8.h"
 #include "lib/handle/connect.h"
 #include "lib/history/coverage.h"
+#include "lib/history/reach.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
 #include "lib/reader/member_names.h"
@@ -596,17 +597,15 @@ note_omitted_history(struct zkq_call *call, int64_t since_ms)
 
 	if (error != ZKQ_OK)
 		return error;
-	const struct zk_reply **records = call_get_children(call, queues, NODE_QUEUE, REC_QUEUE);
+	json_auto_t *selected = json_array(), *recorded = json_array();
 
-	error = call_await(call);
-	for (; error == ZKQ_OK && *records && !horizon_ms; records++) {
-		const char *name = (*records)->node.queue;
-
-		if ((only && strcmp(name, only) != 0) || !call_sees_queue(call, name))
-			continue;
-		if (has_record(*records) && queue_has_history(&(*records)->record.queue))
-			error = history_find_horizon(call, name, since_ms, &horizon_ms);
-	}
+	EACH_CHILD (child, queues, NODE_QUEUE)
+		if ((!only || strcmp(child->queue, only) == 0) && call_sees_queue(call, child->queue))
+			add_string(selected, child->queue);
+	error = reach_find_queues(call, selected, recorded);
+	EACH_ITEM (name, recorded)
+		if (error == ZKQ_OK && !horizon_ms)
+			error = history_find_horizon(call, json_string_value(name), since_ms, &horizon_ms);
 	if (horizon_ms)
 		put_bool(call->reply, "history_omitted", true);
 	return error;
