@@ -231,7 +231,7 @@ print_waiting(const json_t *task)
 
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* Do not claim that other tasks get the free room first: they may be waiting for the same reason. */
-	if (has_any(task, "reason", "Limit Throttled HistoryBehind") ||
+	if (has_any(task, "reason", "Limit Throttled HistoryBehind ResultsStuck") ||
 	    (reached && !has_string(task, "reason", "Ready")))
 		room = "has free capacity";
 	print_policy(task);

@@ -1,54 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * archive.h: the leader's part in keeping the history of a queue. It follows the store's mark, decides which results
- * must wait for the store, and notes the gaps in the history. retention.c is its only caller, apart from the fields
- * that are published. See "The history of results" in PROTOCOL.md.
+ * archive.h: the leader's part in having results recorded. It asks the store for passes, follows the store's mark,
+ * notices when that makes no progress, and notes the gaps in the records. Only retention.c changes this state. See "The
+ * history of results" and "Spilling" in PROTOCOL.md.
  */
 #pragma once
 
 #include "core/leader/rule.h"
 
-#define NO_HORIZON INT64_MAX
-
+struct removal_note;
 struct result_set;
 struct txn;
 
 struct archive_queue {
 	struct archive *state; /* non-NULL between archive_start() and archive_end() */
-	bool awaits_store;     /* memory is full, and the leader is waiting for the store before it removes results */
 	int64_t lost_ms;       /* as in struct rec_gaps */
 };
 
-/* done_list is retention's listing of done, which must live until archive_end(). */
-void archive_start(struct dispatcher *d, struct queue *queue, struct read *done_list);
+/* note and done_list, which is a listing of done, belong to retention and must live until archive_end(). */
+void archive_start(struct dispatcher *d, struct queue *queue, struct removal_note *note, struct read *done_list);
 void archive_end(struct dispatcher *d, struct queue *queue);
-/* Begins a pass of retention: reads what the history needs, if anything, and then requests done_list. */
+/* Returns whether the leader knows enough about the budget and the store to begin a pass of retention. */
+bool archive_is_ready(struct dispatcher *d);
+/* Begins a pass of retention: reads the mark and the data of done if they are needed, and then requests done_list. */
 void archive_read(struct dispatcher *d, struct queue *queue);
 /* Applies these reads. done is the stat from the reply to done_list. */
 void archive_update(struct dispatcher *d, struct queue *queue, const struct znode_stat *done);
+/* Returns whether the next pass of retention should come soon, because it may find that the store has made progress. */
+bool archive_expects_progress(const struct dispatcher *d, const struct queue *queue);
 
-/* Returns whether a store is recording the queue's results, so that removals wait for it. */
+/* Returns the zxid up to which the results of the queue have records, or 0. */
+int64_t archive_mark(const struct queue *queue);
+/* Returns whether all results of a measured set have records. */
+bool archive_has_records(const struct result_set *set);
+/* Returns whether a measured set has results that may leave before their time only if they are expendable. */
+bool archive_protects(const struct result_set *set);
+/* Returns whether the tree is over half full, and no store records the queue, so that such results are stuck. */
+bool archive_is_stalled(const struct queue *queue);
+/* Returns whether a store is keeping the queue's history. */
 bool archive_is_recording(const struct queue *queue);
-/* Returns whether a measured set has results that must wait for the store. */
+/* Returns whether a measured set has results that wait for that history even after their time. */
 bool archive_holds(const struct dispatcher *d, const struct result_set *set);
-/*
- * Reports whether the memory budget needs the room of results for which archive_holds() is true. Returns whether they
- * may be removed, because the store has made no progress for too long.
- */
-bool archive_report_shortage(struct dispatcher *d, struct queue *queue, bool is_short);
 
-/* Returns whether the removal of a set's results would leave a gap in a history. */
+/* Returns whether the removal of a set's results would leave a gap in the records. */
 bool archive_lacks(const struct result_set *set);
 /* Notes that gap. txn must be the transaction that permits the removal, and takes no further operations. */
 void archive_add_gap(struct dispatcher *d, struct txn *txn, const struct result_set *set);
-
-/*
- * Returns the time that each write of done must note; see core/model/horizon.h. Returns NO_HORIZON if there is none to
- * note, because the queue has never had a history, or done cannot be read.
- */
-int64_t archive_horizon(const struct queue *queue);
-/* Makes the horizon at least time_ms. Call it before the write of done that permits a removal. */
-void archive_raise_horizon(struct queue *queue, int64_t time_ms);
 
 /*
  * Returns whether the leader should ask the store for a pass. sets is the hash table of the queue's measured sets.
@@ -56,5 +53,5 @@ void archive_raise_horizon(struct queue *queue, int64_t time_ms);
  */
 bool archive_needs_pass(const struct dispatcher *d, const struct queue *queue, const struct result_set *sets,
     bool is_urgent);
-/* Reports that txn writes done, which asks for a pass. Adds the first note of the gaps to it, if that is missing. */
-void archive_add_request(struct dispatcher *d, struct txn *txn, struct queue *queue, struct result_set *sets);
+/* Adds a write of done to txn, which publishes the note of the removals and asks for a pass. */
+void archive_write_done(struct dispatcher *d, struct txn *txn, struct queue *queue, struct result_set *sets);

@@ -20,6 +20,7 @@
 #include "core/leader/create_task.h"
 #include "core/leader/dependency.h"
 #include "core/leader/fence.h"
+#include "core/leader/halt.h"
 #include "core/leader/hold_off.h"
 #include "core/leader/job.h"
 #include "core/leader/memory_budget.h"
@@ -69,6 +70,7 @@ struct queue_rules {
 	struct alias_queue alias;
 	struct archive_queue archive;
 	struct create_task_queue create_task;
+	struct halt_queue halt;
 	struct memory_budget_queue memory_budget;
 	struct back_pressure_queue back_pressure;
 	struct retention_queue retention;
@@ -236,6 +238,9 @@ bool schedule_idle(const struct queue *queue); /* true if none of its transactio
 bool schedule_is_absent(const struct queue *queue, const char *name);
 /* Returns the stored cursor of a schedule, with its table of runs, or NULL if that is not known. */
 const struct rec_cursor *schedule_table(const struct queue *queue, const char *name);
+/* Calls each() with the last known table of every schedule of the queue. */
+void schedule_each_table(const struct queue *queue, void (*each)(void *context, const struct rec_cursor *table),
+    void *context);
 /* Returns whether the outcome of the task with this token has yet to reach the table of the schedule. */
 bool schedule_is_recording(const struct queue *queue, const char *name, const char *token);
 /* Returns whether the task is a waiting try that must not end until its time has a row, and then requests that row. */
@@ -270,5 +275,7 @@ void class_cleanup_notify(struct dispatcher *d, struct queue *queue); /* the chi
 /* queue_remove.c: deletes a queue */
 void queue_remove_run(struct dispatcher *d, struct queue *queue);
 void queue_remove_end(struct dispatcher *d, struct queue *queue);
+/* Returns an upper bound for the server memory of a deleted queue whose znodes this leader is removing, or else 0. */
+int64_t queue_remove_remaining_bytes(const struct queue *queue);
 /* Stops the queue's other rules and frees their state. */
 void queue_remove_stop_rules(struct dispatcher *d, struct queue *queue);

@@ -44,6 +44,7 @@ struct deletion {
 	int64_t at_ms;
 	int64_t dependents_deadline_ms; /* the end of the wait for dependent tasks; 0 = the wait has not begun */
 	/* For removing the znodes of a deleted queue: */
+	int64_t remaining_bytes; /* as of queue_remove_remaining_bytes() */
 	struct read *top, *list;
 	struct sweep *sweep;
 	struct node parent_znode; /* the child of the queue's znode that is being emptied */
@@ -75,6 +76,12 @@ queue_remove_end(struct dispatcher *d, struct queue *queue)
 	free(deletion->parts);
 	free(deletion);
 	queue->rules->queue_remove = NULL;
+}
+
+int64_t
+queue_remove_remaining_bytes(const struct queue *queue)
+{
+	return queue->rules->queue_remove && queue->deleted ? queue->rules->queue_remove->remaining_bytes : 0;
 }
 
 static void
@@ -248,6 +255,7 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 		return;
 	}
 	queue_remove_end(d, queue);
+	deletion_of(queue)->remaining_bytes = queue->rules->memory_budget.used_bytes;
 	queue_remove_stop_rules(d, queue);
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
@@ -343,6 +351,8 @@ report_stuck(struct dispatcher *d, struct deletion *deletion, const char *what)
 		    deletion->queue->name, what, FOREIGN_ZNODE_PAUSE_MS / 1000);
 	deletion->logged = true;
 	deletion->busy = false;
+	deletion->remaining_bytes = 0; /* no queue must wait for this */
+	d->tree->size_changed = true;
 	retry_later(d, deletion, FOREIGN_ZNODE_PAUSE_MS);
 }
 
@@ -356,7 +366,7 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	deletion->busy = false;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_QUEUE, RC_NONODE)) {
 		plan_note(d->plan, NOTICE, "queue %s: all znodes removed", queue->name);
-		queue->gone = true;
+		queue->gone = d->tree->size_changed = true;
 		queue_remove_end(d, queue);
 		read_want(d->tree, d->tree->queue_list);
 		return;

@@ -19,7 +19,36 @@
 
 #define MEMBERS_PER_SAMPLE 16 /* small jobs get fewer samples, because a segment can have hundreds of them */
 
+/* ---- ages ---- */
+
+int64_t
+result_set_age_step_ms(const struct queue *queue)
+{
+	return MIN(queue->retain_age_ms / 32, RETENTION_DAY_MS / 12);
+}
+
+bool
+result_set_is_expired(const struct dispatcher *d, const struct queue *queue, struct creation creation, int steps)
+{
+	return clock_is_old(d->tree, creation.zxid, creation.time_ms,
+	    queue->retain_age_ms + steps * result_set_age_step_ms(queue));
+}
+
 /* ---- kinds and sizes ---- */
+
+static int
+compare_with_token(const void *token, const void *result)
+{
+	return strcmp(token, ((const struct known_result *)result)->token);
+}
+
+struct known_result *
+result_set_find(const struct result_set *set, const char *token)
+{
+	if (set->count == 0)
+		return NULL;
+	return bsearch(token, set->results, (size_t)set->count, sizeof *set->results, compare_with_token);
+}
 
 static bool
 is_unfinished_job(const struct queue *queue, const char *token)
@@ -135,19 +164,28 @@ count_kept_members(struct result_set *set, struct job_results *job)
 		add_kept(set, &job->kept, job->failed, ZNODE_BYTES + set->groups[GROUP_FAILED_MEMBERS].mean_bytes);
 }
 
+static bool
+is_kept_with_job(const struct result_set *set, const struct known_result *result)
+{
+	if (result->group == GROUP_MEMBERS)
+		return set->jobs[result->job].keeps_succeeded;
+	return result->group == GROUP_FAILED_MEMBERS && set->jobs[result->job].keeps_failed;
+}
+
+bool
+result_set_is_kept(const struct result_set *set, const struct known_result *result)
+{
+	if (set->kept_count == 0)
+		return false;
+	return is_kept_with_job(set, result) || (set->is_named && is_wanted(set, result->token, strlen(result->token)));
+}
+
 static void
 count_named_results(struct result_set *set)
 {
-	for (int i = 0; i < set->count; i++) {
-		const struct known_result *result = &set->results[i];
-
-		if (result->group == GROUP_MEMBERS && set->jobs[result->job].keeps_succeeded)
-			continue;
-		if (result->group == GROUP_FAILED_MEMBERS && set->jobs[result->job].keeps_failed)
-			continue;
-		if (is_wanted(set, result->token, strlen(result->token)))
+	for (const struct known_result *result = set->results; result < set->results + set->count; result++)
+		if (!is_kept_with_job(set, result) && is_wanted(set, result->token, strlen(result->token)))
 			add_kept(set, &set->named, 1, set->groups[result->group].mean_bytes);
-	}
 }
 
 void
@@ -188,6 +226,16 @@ result_set_bytes(const struct result_set *set)
 	for (enum result_group group = 0; group < RESULT_GROUPS; group++)
 		bytes += count_group_bytes(set, group);
 	return bytes;
+}
+
+int64_t
+result_set_result_bytes(const struct result_set *set, const struct known_result *result)
+{
+	const bool has_label = result->group == GROUP_FAILED_MEMBERS || result->group == GROUP_FAILED_TASKS;
+	const struct group_size *group =
+	    result->group == GROUP_MEMBERS ? &set->jobs[result->job].succeeded : &set->groups[result->group];
+
+	return ZNODE_BYTES + group->mean_bytes + (has_label ? ZNODE_BYTES : 0);
 }
 
 int
@@ -387,6 +435,34 @@ add_member(struct result_set *set, const char *token, bool succeeded)
 }
 
 static void
+free_results(struct result_set *set)
+{
+	for (int i = 0; i < set->count; i++)
+		free(set->results[i].facts);
+	free(set->results);
+}
+
+/* Replaces the known results by those of a listing. A result never changes, so its facts remain valid. */
+static void
+replace_results(struct result_set *set, const struct listed_result *results, int count)
+{
+	struct known_result *known = xcalloc((size_t)count + 1, sizeof *known);
+
+	for (int i = 0; i < count; i++) {
+		struct known_result *old = result_set_find(set, results[i].node->task.token);
+
+		memcpy(known[i].token, results[i].node->task.token, sizeof known[i].token);
+		if (!old)
+			continue;
+		known[i].facts = old->facts;
+		old->facts = NULL;
+	}
+	free_results(set);
+	set->results = known;
+	set->count = count;
+}
+
+static void
 count_results(struct result_set *set, const struct listed_result *results)
 {
 	int open_failures = 0;
@@ -394,13 +470,11 @@ count_results(struct result_set *set, const struct listed_result *results)
 	set->job_count = 0;
 	for (int i = 0; i < RESULT_GROUPS; i++)
 		set->groups[i].count = set->groups[i].visited = set->groups[i].sampled = 0;
-	free(set->results);
-	set->results = xcalloc((size_t)set->count + 1, sizeof *set->results);
 	for (int i = 0; i < set->count; i++) {
 		struct known_result *known = &set->results[i];
 
-		*known = (struct known_result){ .group = find_group(set->queue, &results[i]), .job = -1 };
-		memcpy(known->token, results[i].node->task.token, sizeof known->token);
+		known->group = find_group(set->queue, &results[i]);
+		known->job = -1;
 		set->groups[known->group].count++;
 		open_failures += results[i].open_failure;
 		if (known->group == GROUP_MEMBERS || known->group == GROUP_FAILED_MEMBERS)
@@ -422,8 +496,10 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	}
 	/* Otherwise a job that is new in the listing could hide the end of another. */
 	result_set_update_kept(tree->leader, set);
-	const struct listed_result *results = sweep_list_results(&tree->plan->arena, reply, &set->count);
+	int count;
+	const struct listed_result *results = sweep_list_results(&tree->plan->arena, reply, &count);
 
+	replace_results(set, results, count);
 	set->listed_pzxid = reply->stat.pzxid;
 	set->listed_children = reply->stat.children;
 	set->label_count = reply_count_children(reply, NODE_LABEL);
@@ -491,6 +567,6 @@ result_set_free(struct dispatcher *d, struct result_set *set)
 {
 	free_reads(d->tree, set);
 	free(set->jobs);
-	free(set->results);
+	free_results(set);
 	free(set);
 }

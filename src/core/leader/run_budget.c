@@ -30,10 +30,7 @@ enum run_room
 run_budget_check(struct dispatcher *d, const struct queue *queue, const struct rec_schedule *schedule)
 {
 	struct run_budget_rule *rule = &d->rules.run_budget;
-	struct budget budget = queue->rules->memory_budget.budget;
-
-	if (budget.limit == 0) /* a new leader has no estimate yet */
-		budget = budget_of_queue(&d->tree->budget, queue->name);
+	const struct budget budget = memory_budget_of(d, queue);
 	const int64_t spare_bytes = budget_run_room(&budget) - count_run_bytes(schedule);
 
 	if (spare_bytes < 0)

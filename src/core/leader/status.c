@@ -115,7 +115,7 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 		struct queue_view view = {
 			.name = queue->name,
 			.paused = queue->paused,
-			.waiting = queue->waiting + queue->bound,
+			.waiting = queue->waiting + queue->bound + queue->halted,
 			.claimed = queue->claimed,
 			.held = queue->held,
 			.blocked = queue->blocked,

@@ -14,12 +14,15 @@ struct listed_result {
 	const struct node *node;
 	bool unsuccessful; /* it has the label of a state */
 	bool open_failure; /* see "Retention of failures" in PROTOCOL.md */
+	bool skipped;      /* it has the label of that state */
 };
 
 /* Returns whether a result must stay in any case. */
 typedef bool sweep_spares(void *owner, const struct listed_result *result);
 /* Returns whether the child whose stat was read should be deleted. */
 typedef bool sweep_test(struct dispatcher *d, void *owner, const struct zk_reply *reply);
+/* Returns whether an open failure that would otherwise be spared is deleted. */
+typedef bool sweep_evicts(void *owner, const struct listed_result *result, const struct znode_stat *stat);
 /* Called when the sweep has finished; gone is whether the parent znode was deleted. Must free the sweep. */
 typedef void sweep_end(struct dispatcher *d, void *owner, bool gone);
 
@@ -27,6 +30,7 @@ struct sweep_conf {
 	struct node parent_znode;
 	sweep_test *test;     /* NULL: all children are removed without being read */
 	sweep_spares *spares; /* may be NULL */
+	sweep_evicts *evicts; /* with keeps_failures; may be NULL */
 	sweep_end *end;
 	void *owner;
 	bool keep_parent;
@@ -39,6 +43,8 @@ struct swept_failures {
 	int count;
 	int64_t mean_bytes;    /* the server memory for one of them and its label */
 	int64_t zxid, time_ms; /* the creation of the oldest */
+	int64_t latest_ms,
+	    latest_skipped_ms; /* the creation of the latest that is not skipped, and of the latest that is */
 	int open_count;        /* the open failures in the last listing, whether they were selected or not */
 };
 

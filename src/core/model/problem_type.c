@@ -31,6 +31,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	    " has lost results of unfinished work", SEEN_BY_ALL },
 	[PROBLEM_HISTORY_INCOMPLETE] = { "HistoryIncomplete", "warning", "queue", "The history of queue ",
 	    " has lost records", SEEN_BY_ALL },
+	[PROBLEM_RESULTS_STUCK] = { "ResultsStuck", "warning", "queue", "The results of queue ", " fill ZooKeeper",
+	    SEEN_BY_ALL },
 	[PROBLEM_QUEUE_FULL] = { "QueueFull", "warning", "queue", "Queue ", " is full", SEEN_BY_ALL },
 	[PROBLEM_STORE_LIMIT] = { "StoreLimit", "warning", "queue", "The file store is full for queue ", "",
 	    SEEN_BY_CLIENTS },

@@ -31,11 +31,14 @@ static const struct {
 	    "the leader must be able to read its znodes; the dispatcher's log names the unreadable one" },
 	[REASON_QUEUE_PAUSED] = { "QueuePaused", "resume the queue: zkq queue resume" },
 	[REASON_STORE_DOWN] = { "StoreDown", "start zkq-store, which has its files; see zkq doctor" },
+	[REASON_RESULTS_STUCK] = { "ResultsStuck",
+	    "results must leave ZooKeeper: start or upgrade zkq-store, shorten --keep, or raise the dispatchers' "
+	    "--tree-memory" },
 	[REASON_THROTTLED] = { "Throttled",
 	    "no action needed: back pressure holds the queue until the leader has removed old results from ZooKeeper" },
 	[REASON_HISTORY_BEHIND] = { "HistoryBehind",
-	    "zkq-store must add results to the history, so that they can leave ZooKeeper; the queue continues after 20 "
-	    "seconds without progress" },
+	    "no action needed: back pressure holds the queue until zkq-store has recorded results, so that they can "
+	    "leave ZooKeeper" },
 	[REASON_JOB_LIMIT] = { "JobLimit",
 	    "another task of its job must end; or raise the limit: zkq update -j N JOB" },
 	[REASON_CLASS_UNKNOWN] = { "ClassUnknown",

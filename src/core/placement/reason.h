@@ -23,6 +23,7 @@ enum reason {
 	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
 	REASON_STORE_DOWN,     /* its input is in the store, of which no instance is announced */
+	REASON_RESULTS_STUCK,  /* its queue is halted, because results that no store records fill the tree */
 	REASON_THROTTLED,      /* its queue is under back pressure, until the leader has removed old results */
 	REASON_HISTORY_BEHIND, /* likewise, but the removal waits until the store has recorded these results */
 	REASON_JOB_LIMIT,      /* the job has reached its limit of running members */

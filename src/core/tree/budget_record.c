@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "core/model/budget.h"
+#include "core/tree/queue.h"
 #include "core/tree/read.h"
 
 void
@@ -28,6 +30,12 @@ budget_record_set(struct tree *tree, const struct rec_budget *record)
 	tree->place_due |= tree->any_throttled;
 	tree->budget = *record;
 	tree->budget.usage = usage;
+	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
+		const enum halt halt = budget_of_queue(&tree->budget, queue->name).halt;
+
+		queue->halt_changed |= halt != queue->halt;
+		queue->halt = halt;
+	}
 }
 
 bool

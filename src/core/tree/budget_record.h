@@ -9,7 +9,7 @@
 
 /* Starts the read. A record that is missing or unreadable counts as one of zeros. */
 void budget_record_start(struct tree *tree);
-/* Replaces tree.budget by a deep copy of record, which must not be tree.budget itself. */
+/* Replaces tree.budget by a deep copy of record, which must not be tree.budget itself. Updates queue.halt. */
 void budget_record_set(struct tree *tree, const struct rec_budget *record);
 /* Returns whether the record shows the named queue under back pressure. */
 bool budget_record_throttles(const struct tree *tree, const char *queue);

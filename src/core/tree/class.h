@@ -55,6 +55,8 @@ struct class
 struct class *class_of(struct tree *tree, struct queue *queue, uint64_t hash);
 /* Returns the class with this hash, or NULL. */
 struct class *class_find(const struct queue *queue, uint64_t hash);
+/* Begins to keep tree.has_store up to date, which is valid once tree.store_list has been answered. */
+void class_watch_store(struct tree *tree);
 /* Returns whether the tasks of the class must wait until an instance of zkq-store is announced. */
 bool class_lacks_store(const struct tree *tree, const struct class *class);
 /* Return the waiting tasks of a line of any class: all of them, or those of one priority. */
