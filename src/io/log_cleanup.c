@@ -7,7 +7,6 @@
 #include "io/log_cleanup.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdbool.h>
@@ -19,19 +18,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/util/alloc.h"
 #include "io/capture.h"
 #include "io/directory.h"
 
-#define STEPS 16              /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
-#define AGES (48 * STEPS)     /* fixed, so memory use does not depend on the number of tasks */
-#define BUCKETS (2 * AGES)    /* the ages of pending output, followed by those of other output */
-#define EXPIRED (BUCKETS - 1) /* the bucket of output that has exceeded its maximum age */
-
-struct task_set {
-	char **ids;
-	size_t count;
-};
+#define STEPS 16          /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
+#define AGES (48 * STEPS) /* fixed, so memory use does not depend on the number of tasks */
+#define EXPIRED AGES      /* the bucket of output that has exceeded its maximum age */
+#define BUCKETS (AGES + 1)
 
 /*
  * State of one cleanup, which scans the directory twice. The first scan builds a histogram of disk usage by age, from
@@ -39,8 +32,6 @@ struct task_set {
  */
 struct pass {
 	struct log_cleanup *logs;
-	int64_t now_ms;
-	struct task_set in_use, pending;
 	struct sum {
 		uint64_t bytes, inodes;
 		uint64_t returned_bytes; /* the part of bytes that log_cleanup.bytes_max does not limit */
@@ -58,9 +49,8 @@ ms_of(const struct timespec *time)
 	return (int64_t)time->tv_sec * 1000 + time->tv_nsec / 1000000;
 }
 
-/* Reads the coarse clock that the kernel uses for file timestamps, in milliseconds. */
-static int64_t
-file_clock_ms(void)
+int64_t
+log_cleanup_now_ms(void)
 {
 	struct timespec now;
 
@@ -136,53 +126,12 @@ compare_by_name(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-static void
-add_task(struct task_set *set, const char *name)
-{
-	if (powerof2(set->count))
-		set->ids = xrealloc(set->ids, (2 * set->count + 1) * sizeof *set->ids);
-	set->ids[set->count++] = xcheck(strndup(name, strcspn(name, ",")));
-}
-
-static void
-sort_tasks(struct task_set *set)
-{
-	if (set->ids)
-		qsort(set->ids, set->count, sizeof *set->ids, compare_by_name);
-}
-
-/* The set must be sorted. */
+/* logs->in_use must be sorted. */
 static bool
-has_task(const struct task_set *set, const char *id)
+is_in_use(const struct log_cleanup *logs, const char *id)
 {
-	return set->ids && bsearch(&id, set->ids, set->count, sizeof *set->ids, compare_by_name);
-}
-
-static void
-free_tasks(struct task_set *set)
-{
-	for (size_t i = 0; i < set->count; i++)
-		free(set->ids[i]);
-	free(set->ids);
-}
-
-/* Lists the tasks that are in use or wait for their upload. Returns false if the latter are unknown. */
-static bool
-list_tasks(struct pass *pass)
-{
-	DIR *uploads = open_directory(pass->logs->fd, LOG_UPLOADS);
-
-	if (!uploads && errno != ENOENT)
-		return false;
-	for (const struct dirent *entry; uploads && (entry = readdir(uploads));)
-		add_task(&pass->pending, entry->d_name);
-	if (uploads)
-		closedir(uploads);
-	for (int i = 0; i < pass->logs->in_use_count; i++)
-		add_task(&pass->in_use, pass->logs->in_use[i]);
-	sort_tasks(&pass->pending);
-	sort_tasks(&pass->in_use);
-	return true;
+	return logs->in_use_count > 0 &&
+	    bsearch(&id, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 }
 
 /* The id of a task begins with the name of its queue and a dot. */
@@ -218,14 +167,12 @@ read_age_max_s(const struct log_cleanup *logs, const char *id)
 static int
 choose_bucket(const struct pass *pass, const char *id, int64_t age_ms)
 {
-	if (has_task(&pass->pending, id))
-		return bucket_of(age_ms);
-	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : AGES + bucket_of(age_ms);
+	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : bucket_of(age_ms);
 }
 
 /*
  * Scans all task directories that are not in use. Adds them to the histogram or, if removing is set, deletes those in
- * bucket from or later. A directory modified since the cleanup began may belong to a new task and is skipped.
+ * bucket from or later. A directory modified since in_use was listed may belong to a new task and is skipped.
  */
 static void
 scan_tasks(struct pass *pass, bool removing, int from)
@@ -238,18 +185,17 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		struct measure measure = { 0 };
 
 		/* Skip an unreadable directory, because its age is unknown. */
-		if (entry->d_name[0] == '.' || has_task(&pass->in_use, entry->d_name) ||
+		if (entry->d_name[0] == '.' || is_in_use(logs, entry->d_name) ||
 		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
-		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
+		    (measure.newest_ms >= logs->listed_ms && measure.newest_ms <= log_cleanup_now_ms()))
 			continue;
-		const int bucket = choose_bucket(pass, entry->d_name, pass->now_ms - measure.newest_ms);
+		const int bucket = choose_bucket(pass, entry->d_name, logs->listed_ms - measure.newest_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
 			pass->sums[bucket].returned_bytes += measure.sum.returned_bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
 		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
-			logs->removed_pending += bucket < AGES;
 			logs->removed_bytes += measure.sum.bytes;
 		}
 	}
@@ -282,15 +228,13 @@ first_bucket_to_remove(const struct pass *pass)
 void
 log_cleanup_run(struct log_cleanup *logs)
 {
-	struct pass pass = { .logs = logs, .now_ms = file_clock_ms() };
+	struct pass pass = { .logs = logs };
 
-	logs->removed = logs->removed_bytes = logs->removed_pending = 0;
-	if (!list_tasks(&pass))
-		return;
+	logs->removed = logs->removed_bytes = 0;
+	if (logs->in_use_count > 0)
+		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 	scan_tasks(&pass, false, 0);
 	scan_tasks(&pass, true, first_bucket_to_remove(&pass));
-	free_tasks(&pass.in_use);
-	free_tasks(&pass.pending);
 }
 
 void

@@ -7,24 +7,20 @@
 
 #include <stdint.h>
 
-/*
- * The output of a task is pending while this subdirectory has an entry whose name is the task's id, a comma and more.
- * Pending output has no maximum age, and is removed only if removing all other output does not meet the targets.
- */
-#define LOG_UPLOADS ".uploads"
-
 struct log_cleanup {
 	int fd;                           /* the directory to clean */
 	int64_t age_max_s;                /* the default; see log_cleanup_set_age() */
 	uint64_t bytes_max;               /* limit of the disk usage, with subdirectories but not returned files */
 	uint64_t free_bytes, free_inodes; /* minimum amounts to free, as far as possible */
-	const char **in_use;              /* names of subdirectories to keep */
+	const char **in_use;              /* names of subdirectories to keep; the cleanup sorts them */
 	int in_use_count;
+	int64_t listed_ms;               /* log_cleanup_now_ms() when in_use was complete */
 	uint64_t removed, removed_bytes; /* result: subdirectories and bytes removed by the last run */
-	uint64_t removed_pending;        /* result: how many of those subdirectories were pending */
 };
 
-/* Performs one cleanup, which may block on the disk for a long time. Subdirectories written to meanwhile are kept. */
+/* Returns the time of the coarse clock that the kernel uses for files, in milliseconds. */
+int64_t log_cleanup_now_ms(void);
+/* Performs one cleanup, which may block on the disk for long. Subdirectories written to since listed_ms are kept. */
 void log_cleanup_run(struct log_cleanup *logs);
 /*
  * Records the maximum age for the tasks of one queue in the directory, so that it also applies after a restart.

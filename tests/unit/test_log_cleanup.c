@@ -84,6 +84,8 @@ run(struct log_cleanup logs_wanted)
 	logs_wanted.age_max_s = 7 * DAY;
 	logs_wanted.in_use = in_use;
 	logs_wanted.in_use_count = 3;
+	if (!logs_wanted.listed_ms)
+		logs_wanted.listed_ms = log_cleanup_now_ms();
 	log_cleanup_run(&logs_wanted);
 	return logs_wanted.removed;
 }
@@ -126,23 +128,14 @@ START_TEST(by_age_of_queue)
 }
 END_TEST
 
-START_TEST(pending_uploads_go_last)
+/* The cleanup may begin long after the list of the running tasks was made. */
+START_TEST(task_that_began_after_the_list_stays)
 {
-	put("q.0.a", 4096, 3600);
-	put("q.0.ab", 4096, 8 * DAY);
-	put("q.0.old", 4096, 16 * DAY);
-	ck_assert_int_eq(mkdirat(logs, LOG_UPLOADS, 0700), 0);
-	ck_assert_int_eq(mknodat(logs, LOG_UPLOADS "/q.0.ab,1,5,4096", S_IFREG | 0600, 0), 0);
-	ck_assert_int_eq(mknodat(logs, LOG_UPLOADS "/q.0.old,1,5,4096", S_IFREG | 0600, 0), 0);
-	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 1 << 30 }), 0);
-	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 2 * size_of("q.0.ab") }), 1);
-	ck_assert(!there("q.0.a"));
-	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = size_of("q.0.ab") }), 1);
-	ck_assert(there("q.0.ab"));
-
-	struct log_cleanup full_disk = { .fd = logs, .bytes_max = 1 << 30, .free_bytes = 1 };
-	log_cleanup_run(&full_disk);
-	ck_assert_int_eq(full_disk.removed_pending, 1);
+	put("earlier", 4096, 3600);
+	put("later", 4096, 60);
+	run((struct log_cleanup){ .free_bytes = 1 << 30, .listed_ms = log_cleanup_now_ms() - 120000 });
+	ck_assert(!there("earlier"));
+	ck_assert(there("later"));
 }
 END_TEST
 
@@ -221,7 +214,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, by_age);
 	tcase_add_test(tcase, by_age_of_queue);
-	tcase_add_test(tcase, pending_uploads_go_last);
+	tcase_add_test(tcase, task_that_began_after_the_list_stays);
 	tcase_add_test(tcase, by_size);
 	tcase_add_test(tcase, by_free_space);
 	tcase_add_test(tcase, unreadable_logs_are_kept);

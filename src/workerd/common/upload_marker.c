@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "io/directory.h"
-#include "io/log_cleanup.h"
 
 const char *
 upload_marker_format(const struct upload_marker *marker, char name[MARKER_SIZE])

@@ -2,13 +2,14 @@
 /*
  * upload_marker.h: the record of a pending upload on the disk. The runner creates it, and the stager removes it.
  *
- * Each pending upload has a marker: an empty file in LOG_UPLOADS, whose name describes the attempt. It postpones the
- * removal of the output (io/log_cleanup.h), and lets the next run of the worker continue.
+ * Each pending upload has a marker: an empty file in LOG_UPLOADS, whose name describes the attempt. It lets the
+ * next run of the worker continue.
  */
 #pragma once
 
 #include "codec/path.h"
 
+#define LOG_UPLOADS ".uploads"    /* in the directory "logs" */
 #define MARKER_SIZE (ID_MAX + 64) /* an id and three numbers */
 
 struct owner;

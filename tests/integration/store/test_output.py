@@ -13,7 +13,7 @@ import sys
 import time
 import unittest
 
-from harness import daemonhttp, storeclient, stories, userdir
+from harness import conditions, daemonhttp, storeclient, stories, userdir
 from harness.stories import Cluster
 
 
@@ -269,6 +269,56 @@ class StoredOutput(unittest.TestCase):
         self.start_worker(queues="team")
         self.wait_for_uploads()
         self.assertEqual(self.stored(task, "manifest"), [])
+
+    def test_displaced_result_gets_its_output(self):
+        """The segments of all tasks are gone before the upload, but only one task is still within its time."""
+        queues = "default", "expired", "removed"
+        for queue in queues[1:]:
+            self.zkq("queue", "create", queue)
+        self.store.terminate()
+        self.start_worker(queues=",".join(queues))
+        tasks = [self.run_task("seq 3000", "-Q", queue) for queue in queues]
+        os.utime(next(marker for marker in self.pending() if tasks[1] in marker), (0, time.time() - 8 * 86400))
+        self.worker.kill()
+        self.zkq("queue", "remove", "--force", "removed")
+        self.cluster.daemons[0].terminate()
+        for path in "default/tasks/0", "default/done/0", "expired/tasks/0", "expired/done/0":
+            self.cluster.client.delete("/zkq/queues/" + path, recursive=True)
+        self.cluster.store("s2")
+        self.start_worker()
+        self.wait_for_uploads()
+        self.assertEqual([len(self.stored(task, "manifest")) for task in tasks], [1, 0, 0])
+
+    def test_full_disk_holds_tasks_and_keeps_output(self):
+        """The output is twice as large as the disk. A file in place of their directory prevents all markers."""
+        conditions.use_private_mounts()
+        state = self.cluster.folder + "/state-w1"
+        os.mkdir(state)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m,mode=700", "none", state], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", state], check=True)
+        os.mkdir(state + "/logs")
+        os.mknod(state + "/logs/.uploads")
+        self.store.terminate()
+        self.worker = self.cluster.worker("w1", slots=1)
+        tasks = self.cluster.submit_many([{"argv": ["sh", "-c", "seq 300000; sleep 0.05"]}] * 32)
+        self.cluster.wait(lambda: "waiting for the store" in self.zkq("worker", "list").stdout, 60, "the worker waits")
+        self.assertTrue(self.cluster.live())
+        self.cluster.store("s2")
+        self.cluster.wait(lambda: all(self.stored(task, "manifest") for task in tasks), 180, "the uploads")
+        self.erase_worker()
+        expected = numbers(300000)
+        self.assertEqual([task for task in tasks if self.zkq("logs", task).stdout != expected], [])
+
+    def test_restarts_of_a_service_keep_pending_output(self):
+        """A worker otherwise keeps only the last ten attempts."""
+        self.store.terminate()
+        self.start_worker()
+        script = "echo try $ZKQ_ATTEMPT; test $ZKQ_ATTEMPT -lt 11 || exec sleep 600"
+        task = self.client.submit("--restart=always", "--retry-delay=1ms", "--shell", script)
+        self.cluster.wait(lambda: glob.glob("%s/logs/%s/11.*" % (self.worker.state_dir, task)), 180, "the restarts")
+        self.cluster.store("s2")
+        self.wait_for_uploads()
+        self.assertEqual(len(self.stored(task, "manifest")), 10)
 
     def test_keep_applies_on_the_worker(self):
         self.start_worker()

@@ -33,6 +33,7 @@
 #include "io/thread_call.h"
 #include "workerd/common/cache.h"
 #include "workerd/root/runner/attempt/scratch.h"
+#include "workerd/root/runner/attempt/uploads.h"
 
 #define CHECK_INTERVAL_MS 3000
 #define RECHECK_MS 200        /* delay before the next check if an error was reported during a check */
@@ -46,6 +47,15 @@
  */
 #define SPACE_BYTES (64ULL * 1024 * 1024)
 #define SPACE_INODES 2000
+/*
+ * Pending uploads raise the threshold in bytes by their size, up to this factor. They cannot be removed, and the
+ * tasks that are running when the worker stops taking new ones still need space.
+ */
+#define BACKLOG_FACTOR 4
+#define BACKLOG_CHECK_MS 1000 /* the interval between checks while the worker waits for uploads */
+#define BACKLOG_PROBLEM \
+	"its disk is nearly full, and output is waiting for the store; if this lasts, run 'zkq doctor', and check " \
+	"--max-stored of the queues"
 #define WHY_SIZE (DIRECTORY_PROBLEM_SIZE - 180) /* leaves room for the path and the rest of the message */
 
 /* The arguments of log_cleanup_set_age(). Entries are only added, so the cleaner thread can read the list. */
@@ -66,6 +76,11 @@ struct directories {
 	int64_t checked_ms, cleaned_ms;
 	struct queue_age *_Atomic ages;
 	bool ages_changed; /* since the last cleanup began */
+	enum {
+		ROOM_ENOUGH,    /* or no upload is pending */
+		ROOM_SHORT,     /* a cleanup may still help */
+		ROOM_EXHAUSTED, /* a cleanup has ended since */
+	} room;
 	/* Owned by the checker thread while a check runs. */
 	const char *_Atomic at;   /* the path that is being checked, for the timeout message */
 	bool test_write, renewed; /* this check includes a test write; it found the state directory replaced */
@@ -373,19 +388,27 @@ directories_scratch(const struct directories *dirs)
 
 /* ---- old output ---- */
 
-/*
- * Returns the amount of space (bytes or inodes) to free, or 0 if available is above the threshold. The threshold is the
- * argument wanted, capped at an eighth of total but not below least. The amount brings the free space up to 1.5 times
- * the threshold.
- */
+/* Returns the amount of space (bytes or inodes) to free, so that 1.5 times the threshold is available, or 0. */
 static uint64_t
-amount_to_free(uint64_t available, uint64_t total, uint64_t wanted, uint64_t least)
+amount_to_free(uint64_t available, uint64_t total, uint64_t threshold)
 {
-	if (wanted > total / 8)
-		wanted = total / 8;
-	if (wanted < least)
-		wanted = least;
-	return total && available < wanted ? wanted + wanted / 2 - available : 0;
+	return total && available < threshold ? threshold + threshold / 2 - available : 0;
+}
+
+/* The threshold is at least the argument least. */
+static uint64_t
+bytes_to_free(const struct directory_space *space, uint64_t least)
+{
+	const uint64_t usual = MAX(MIN(SPACE_BYTES, space->bytes_total / 8), 2 * DISK_ROOM_BYTES);
+	const uint64_t threshold = MIN(usual + uploads_backlog_bytes(), usual * BACKLOG_FACTOR);
+
+	return amount_to_free(space->bytes, space->bytes_total, MAX(threshold, least));
+}
+
+static uint64_t
+inodes_to_free(const struct directory_space *space)
+{
+	return amount_to_free(space->inodes, space->inodes_total, MIN(SPACE_INODES, space->inodes_total / 8));
 }
 
 static void
@@ -417,15 +440,19 @@ directories_keep(struct directories *dirs, const char *name)
 }
 
 static void
+keep_pending(void *context, const struct upload_marker *marker)
+{
+	directories_keep(context, marker->id);
+}
+
+static void
 clean_when_due(struct directories *dirs)
 {
-	const struct directory_space *space = &dirs->space;
-	uint64_t least = 2 * DISK_ROOM_BYTES, wanted = dirs->conf.min_free_bytes + dirs->conf.min_free_bytes / 4;
-
 	if (dirs->cleaning)
 		return;
-	uint64_t bytes = amount_to_free(space->bytes, space->bytes_total, SPACE_BYTES, wanted > least ? wanted : least);
-	uint64_t inodes = amount_to_free(space->inodes, space->inodes_total, SPACE_INODES, 0);
+	const uint64_t bytes = bytes_to_free(&dirs->space, dirs->conf.min_free_bytes + dirs->conf.min_free_bytes / 4);
+	const uint64_t inodes = inodes_to_free(&dirs->space);
+
 	if (!bytes && !inodes && !dirs->ages_changed && !cache_has_new_kept() && dirs->cleaned_ms &&
 	    clock_boot_ms() < dirs->cleaned_ms + CLEAN_EVERY_MS)
 		return;
@@ -435,8 +462,10 @@ clean_when_due(struct directories *dirs)
 		.age_max_s = RETAIN_AGE_MS / 1000,
 		.bytes_max = OLD_BYTES,
 		.free_bytes = bytes,
-		.free_inodes = inodes };
+		.free_inodes = inodes,
+		.listed_ms = log_cleanup_now_ms() };
 	dirs->conf.running(dirs->conf.context);
+	uploads_each(keep_pending, dirs);
 	dirs->cleaning = true;
 	thread_call_send(dirs->cleaner);
 }
@@ -469,17 +498,33 @@ on_cleaned(void *context)
 	dirs->cleaning = false;
 	dirs->cleaned_ms = clock_boot_ms();
 	dirs->conf.stale(dirs->conf.context, dirs->stale);
-	if (!dirs->old.removed)
-		return;
-	if (dirs->old.removed_pending)
-		log_warning("removed the output of %llu tasks before it reached the store, to free disk space; "
-			    "run 'zkq doctor', and check --max-stored of the queues",
-		    (unsigned long long)dirs->old.removed_pending);
-	dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);
-	directories_check(dirs, true); /* report the space that was freed */
+	if (dirs->old.removed)
+		dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);
+	if (dirs->old.removed || dirs->room == ROOM_SHORT)
+		directories_check(dirs, true); /* report the space that is free now */
+	if (dirs->room == ROOM_SHORT)
+		dirs->room = ROOM_EXHAUSTED;
 }
 
 /* ---- event loop ---- */
+
+static void
+update_room(struct directories *dirs)
+{
+	if (uploads_backlog_bytes() == 0 || (!bytes_to_free(&dirs->space, 0) && !inodes_to_free(&dirs->space)))
+		dirs->room = ROOM_ENOUGH;
+	else if (dirs->room == ROOM_ENOUGH)
+		dirs->room = ROOM_SHORT;
+}
+
+/* Returns why the worker must take no tasks, or NULL. */
+static const char *
+find_problem(const struct directories *dirs)
+{
+	if (dirs->problem[0])
+		return dirs->problem;
+	return dirs->room == ROOM_EXHAUSTED ? BACKLOG_PROBLEM : NULL;
+}
 
 static void
 on_checked(void *context)
@@ -492,12 +537,14 @@ on_checked(void *context)
 	timer_stop(dirs->timer);
 	if (dirs->renewed)
 		dirs->conf.renewed(dirs->conf.context);
-	dirs->conf.seen(dirs->conf.context, dirs->problem[0] ? dirs->problem : NULL, dirs->space.bytes,
-	    dirs->space.bytes_total);
+	update_room(dirs);
+	dirs->conf.seen(dirs->conf.context, find_problem(dirs), dirs->space.bytes, dirs->space.bytes_total);
 	if (!dirs->problem[0])
 		clean_when_due(dirs);
 	if (dirs->problem[0] || dirs->again)
 		timer_set(dirs->timer, dirs->again ? RECHECK_MS : CHECK_INTERVAL_MS);
+	else if (dirs->room == ROOM_EXHAUSTED)
+		timer_set(dirs->timer, BACKLOG_CHECK_MS);
 }
 
 static void

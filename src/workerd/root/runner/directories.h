@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directories.h: maintains the worker's state and work directories. It recreates missing directories, reports unusable
- * ones, and removes old task output. Disk operations run in threads, because a mount can hang.
+ * ones, and removes old task output, except while its upload is pending (attempt/uploads.h). Disk operations run in
+ * threads, because a mount can hang.
  */
 #pragma once
 
@@ -26,8 +27,8 @@ struct directories_conf {
 	const struct owner *work_owner;
 	void *context;
 	/*
-	 * Called after each check. problem describes why a directory is unusable, or is NULL. The sizes are those of
-	 * the file system of state_dir, or 0 if they are unknown.
+	 * Called after each check. problem is NULL, or describes why a directory is unusable, or that pending uploads
+	 * leave too little space. The sizes are those of the file system of state_dir, or 0 if they are unknown.
 	 */
 	void (*seen)(void *context, const char *problem, uint64_t free_bytes, uint64_t total_bytes);
 	void (*renewed)(void *context); /* the state directory was recreated, and its contents are lost */

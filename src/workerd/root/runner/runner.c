@@ -41,6 +41,8 @@
 #define STALE_REMOVAL_BYTES (256 << 20) /* memory limit for removing files whose task is no longer known */
 #define UNREAD_WAIT_MS 5                /* delay that lets the loop read pending lease renewals */
 
+#define UNCHECKED_MAX_BYTES (256 * 1024) /* short tasks could fill a disk between two regular checks */
+
 struct runner {
 	struct runner_conf conf;
 	char inc[INC_MAX + 1];
@@ -49,6 +51,7 @@ struct runner {
 	int open_files_max; /* as raised by spawn_init() */
 	uint32_t r;         /* the highest number with which a coordinator has registered this worker in ZooKeeper */
 	struct attempts attempts; /* also holds the lease, in host.lease */
+	uint64_t unchecked_bytes; /* that attempts have left on the disk since the last check_directories() */
 	struct alarm *lease_alarm;
 	char unenforced[800];    /* describes the limits that this machine cannot enforce; "" = none */
 	struct channel *channel; /* to the coordinator; NULL = none attached */
@@ -306,8 +309,9 @@ report_end(struct runner *runner, struct attempt *attempt)
 }
 
 static void
-check_directories(const struct runner *runner)
+check_directories(struct runner *runner)
 {
+	runner->unchecked_bytes = 0;
 	if (runner->conf.on_task_failure)
 		runner->conf.on_task_failure(runner->conf.context);
 }
@@ -315,11 +319,16 @@ check_directories(const struct runner *runner)
 static void
 handle_end(struct runner *runner, struct attempt *attempt)
 {
+	const struct outcome *outcome = &attempt->outcome;
+
 	if (attempt->output != OUTPUT_NONE)
 		log_event(runner, attempt, MSG_LOG_END, 0);
 	worker_counters_end(&runner->counts, attempt);
-	if (attempt_outcome_is_refusal(attempt) || attempt->output == OUTPUT_LOST ||
-	    attempt->outcome.state == STATE_FAILED)
+	runner->unchecked_bytes += outcome->stdout_bytes + outcome->stderr_bytes;
+	if (outcome->files_on_worker)
+		runner->unchecked_bytes += outcome->files_bytes;
+	if (attempt_outcome_is_refusal(attempt) || attempt->output == OUTPUT_LOST || outcome->state == STATE_FAILED ||
+	    runner->unchecked_bytes >= UNCHECKED_MAX_BYTES)
 		check_directories(runner);
 	if (!attempt_delay_end(attempt))
 		report_end(runner, attempt);

@@ -46,7 +46,7 @@ struct runner_conf {
 	void (*on_message)(void *context); /* a message from the coordinator has arrived */
 	/* Receives MSG_STOP, MSG_SETTINGS, MSG_SERVE and MSG_STORE from the coordinator. */
 	void (*on_request)(void *context, const struct message *message);
-	/* A task failed, could not start or lost output, so the directories should be checked. */
+	/* A task failed, could not start, or wrote much or lost output, so the directories should be checked. */
 	void (*on_task_failure)(void *context);
 	void (*snapshot)(void *context, const struct message *message); /* MSG_SNAPSHOT, for the HTTP process */
 	void (*finished)(void *context, int exit_code);                 /* the worker is exiting, and no task is left */

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -30,6 +31,7 @@
 #include "workerd/root/runner/attempt/gpus.h"
 #include "workerd/root/runner/attempt/scratch.h"
 #include "workerd/root/runner/attempt/stager_client.h"
+#include "workerd/root/runner/attempt/uploads.h"
 #include "workerd/root/runner/attempt/watchdog_client.h"
 #include "workerd/root/user_lookup/users.h"
 
@@ -138,6 +140,15 @@ compute_key(const struct task_spec *spec, unsigned segment, char key[SHA256_TEXT
 	free(text);
 }
 
+static void
+spare_pending_run(void *context, const struct upload_marker *marker)
+{
+	struct task_io_conf *conf = context;
+
+	if (strcmp(marker->id, conf->id) == 0)
+		conf->obsolete_run = MIN(conf->obsolete_run, marker->run - 1);
+}
+
 bool
 attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event))
 {
@@ -178,6 +189,10 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 
 		compute_key(spec, attempt->claim.seg, key);
 		conf.directory = scratch_take_directory(key, attempt->claim.queue, &attempt->confinement);
+	}
+	if (conf.service && conf.run > RESTART_LOGS_KEPT) {
+		conf.obsolete_run = conf.run - RESTART_LOGS_KEPT;
+		uploads_each(spare_pending_run, &conf);
 	}
 	attempt->directory = conf.directory;
 	attempt->io = task_io_open(host->base, &conf);

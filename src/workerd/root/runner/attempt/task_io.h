@@ -41,15 +41,16 @@ struct task_io_conf {
 	const struct confinement *confinement; /* the task's; copied */
 	/* The scratch directory to open, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct scratch_directory *directory;
-	bool needs_cache;    /* create the stager's cache (cache.h) */
-	bool shares_files;   /* create the directory of kept files (kept.h), even without reflinks */
-	const char *queue;   /* copied */
-	bool needs_stdin;    /* create a file for standard input */
-	bool returns_files;  /* create the file for a copy of the files that the task returns */
-	bool compares_files; /* create a file for the list of the files that it is given */
-	const char *id;      /* the task's id; copied */
-	uint32_t run;        /* the attempt number */
-	bool service;        /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
+	bool needs_cache;        /* create the stager's cache (cache.h) */
+	bool shares_files;       /* create the directory of kept files (kept.h), even without reflinks */
+	const char *queue;       /* copied */
+	bool needs_stdin;        /* create a file for standard input */
+	bool returns_files;      /* create the file for a copy of the files that the task returns */
+	bool compares_files;     /* create a file for the list of the files that it is given */
+	const char *id;          /* the task's id; copied */
+	uint32_t run;            /* the attempt number */
+	bool service;            /* the task is a service */
+	uint32_t obsolete_run;   /* remove the output of the attempts up to this number; 0 = none */
 	const struct user *user; /* the owner of the files and pipes; copied. NULL = the runner's user */
 	/* The secrets to read and mask, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct secrets *secrets;

@@ -21,15 +21,15 @@
 #include "core/util/alloc.h"
 #include "daemon/metrics.h"
 #include "io/directory.h"
-#include "io/log_cleanup.h"
 #include "io/timer.h"
 #include "workerd/common/stager_protocol.h"
 #include "workerd/root/runner/attempt/stager_client.h"
 
-#define RUNNING_MAX 8     /* hides the latency of the backend, and bounds the stager's memory */
-#define POLL_MS 1000      /* times are counted in polls, so that a stalled runner does not count */
-#define STALL_POLLS 60    /* outlasts a restart of the store */
-#define PAUSE_POLLS_MAX 3 /* the longest pause after a failure */
+#define RUNNING_MAX 8        /* hides the latency of the backend, and bounds the stager's memory */
+#define POLL_MS 1000         /* times are counted in polls, so that a stalled runner does not count */
+#define STALL_POLLS 60       /* outlasts a restart of the store */
+#define PAUSE_POLLS_MAX 3    /* the longest pause after a failure */
+#define FILES_MIN_BYTES 4096 /* the least disk space that the files of an attempt take */
 
 enum upload_state {
 	UPLOAD_AWAITED, /* queued, and an attempt waits for it */
@@ -39,7 +39,7 @@ enum upload_state {
 };
 
 struct upload {
-	char name[MARKER_SIZE];
+	struct upload_marker marker;
 	struct upload_queue *queue;
 	enum upload_state state;
 	int64_t pieces;    /* the most that any try has reported */
@@ -64,12 +64,19 @@ static struct upload_queue *queues; /* the one whose turn it is comes first */
 static struct timer *poll_timer;    /* set while there are queues */
 static int64_t polls = 1;
 static int running;
+static uint64_t backlog_bytes;
 static enum upload_status status;
 static void (*report_change)(void);
 
 /* ---- one upload ---- */
 
 static void start_calls(void);
+
+static uint64_t
+estimate_bytes(const struct upload *upload)
+{
+	return FILES_MIN_BYTES + upload->marker.output_bytes;
+}
 
 static void
 set_state(struct upload *upload, enum upload_state state)
@@ -127,8 +134,7 @@ postpone(struct upload *upload, const char *why)
 	struct upload_queue *queue = upload->queue;
 
 	if (!queue->failures++ && !upload->failed_at)
-		log_warning("task %.*s: cannot upload its output, and will try again: %s",
-		    (int)strcspn(upload->name, ","), upload->name, why);
+		log_warning("task %s: cannot upload its output, and will try again: %s", upload->marker.id, why);
 	if (!upload->failed_at)
 		upload->failed_at = polls;
 	if (queue->retry_at <= polls)
@@ -150,6 +156,7 @@ on_done(void *context, int error, const char *message)
 		note_progress(upload);
 		queue->failures = 0;
 		queue->count--;
+		backlog_bytes -= estimate_bytes(upload);
 		DL_DELETE(queue->lists[UPLOAD_RUNNING], upload);
 		release_attempt(upload);
 		free(upload);
@@ -175,8 +182,9 @@ static void
 start_calls(void)
 {
 	for (struct upload *upload; running < RUNNING_MAX && (upload = choose_upload()); running++) {
+		char name[MARKER_SIZE];
 		const struct stager_request request = { .method = UPLOAD_METHOD,
-			.params = json_pack("{ss}", "marker", upload->name),
+			.params = json_pack("{ss}", "marker", upload_marker_format(&upload->marker, name)),
 			.on_item = on_item,
 			.on_done = on_done,
 			.context = upload };
@@ -264,12 +272,13 @@ upload_start(const struct upload_marker *marker, void (*on_over)(void *context),
 {
 	struct upload *upload = xmalloc(sizeof *upload);
 
-	*upload = (struct upload){ .queue = find_queue(marker->id),
+	*upload = (struct upload){ .marker = *marker,
+		.queue = find_queue(marker->id),
 		.state = on_over ? UPLOAD_AWAITED : UPLOAD_BACKGROUND,
 		.queued_at = polls,
 		.on_over = on_over,
 		.context = context };
-	upload_marker_format(marker, upload->name);
+	backlog_bytes += estimate_bytes(upload);
 	DL_APPEND(upload->queue->lists[upload->state], upload);
 	upload->queue->count++;
 	update_status();
@@ -281,6 +290,21 @@ enum upload_status
 uploads_status(void)
 {
 	return status;
+}
+
+uint64_t
+uploads_backlog_bytes(void)
+{
+	return backlog_bytes;
+}
+
+void
+uploads_each(void (*visit)(void *context, const struct upload_marker *marker), void *context)
+{
+	for (const struct upload_queue *queue = queues; queue; queue = queue->next)
+		for (enum upload_state state = 0; state < UPLOAD_STATES; state++)
+			for (const struct upload *upload = queue->lists[state]; upload; upload = upload->next)
+				visit(context, &upload->marker);
 }
 
 void
