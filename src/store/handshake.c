@@ -89,3 +89,11 @@ handshake_add_loss(json_t *record, int64_t from_ms, int64_t until_ms)
 		put_time(loss, "until", gaps[i].until_ms);
 	}
 }
+
+void
+handshake_add_restore(json_t *record, int64_t from_ms, int64_t now_ms)
+{
+	handshake_add_loss(record, from_ms, now_ms);
+	put_time(record, "restore_noticed", now_ms);
+	json_object_del(record, "archived");
+}

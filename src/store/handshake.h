@@ -31,3 +31,5 @@ int handshake_write(struct zkq_call *call, struct handshake handshake, json_t *r
 int handshake_touch(struct zkq_call *call, const char *space, struct handshake *handshake);
 /* Notes in a record that tasks have lost their records. The times of their ends are inclusive; from_ms 0 = unknown. */
 void handshake_add_loss(json_t *record, int64_t from_ms, int64_t until_ms);
+/* Notes in a record that the tree is a copy from from_ms or later, and drops the mark. now_ms is the servers' time. */
+void handshake_add_restore(json_t *record, int64_t from_ms, int64_t now_ms);

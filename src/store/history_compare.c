@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history_compare.c: ZooKeeper has the inventory of the files, and the backend has the number of the last comparison.
- * Each is written after the fact that it states, so a crash cannot make either side seem to have gone back.
+ * history_compare.c: ZooKeeper has the inventory of the files. It is written after the files, so a crash cannot make
+ * the backend seem to have lost any.
  */
 #include "config.h"
 
@@ -27,7 +27,7 @@ static struct {
 	struct inventory inventory;
 	int64_t durable_before_s;
 	struct inventory durable; /* only the files that were written before that time */
-	int64_t number;           /* of the last comparison; 0 = none */
+	int64_t number;           /* of the last comparison by version 1.2; 0 = none */
 } found;
 
 /* ---- on the thread for the backend ---- */
@@ -76,28 +76,6 @@ examine_backend(void)
 	const enum backend_status status = list_directory(HISTORY_DIRECTORY, count_file);
 
 	return status == BACKEND_OK ? list_directory(HISTORY_COMPARED_DIRECTORY, note_number) : status;
-}
-
-/* An object that stays does no harm, and the next comparison tries again. */
-static void
-remove_if_outdated(void *context, const char *name, const struct object_info *info)
-{
-	(void)context, (void)info;
-	if (parse_number(name) < found.number)
-		backend.remove(name);
-}
-
-static enum backend_status
-write_number(void)
-{
-	char name[OBJECT_NAME_SIZE];
-
-	snprintf(name, sizeof name, "%s/" HISTORY_COMPARED_DIRECTORY "%" PRId64, found.space, found.number);
-	const enum backend_status status = backend.put(name, "", 0);
-
-	if (status != BACKEND_OK && status != BACKEND_EXISTS)
-		return status;
-	return list_directory(HISTORY_COMPARED_DIRECTORY, remove_if_outdated);
 }
 
 /* ---- in the call ---- */
@@ -158,18 +136,14 @@ note_missing_files(const struct comparison *comparison, json_t *record)
 static void
 apply_outcome(struct comparison *comparison, json_t *record)
 {
-	const bool is_restored = found.number > comparison->number;
-
 	note_expired_files(comparison, record);
 	comparison->missing_files = note_missing_files(comparison, record);
 	/* A power failure can undo the latest file of a running pass, which would then count as lost. */
 	inventory_raise(record, comparison->overlaps_pass ? &found.durable : &found.inventory);
 	/* The restored copy was made after the last comparison that it knows. */
-	if (is_restored) {
-		handshake_add_loss(record, get_time(record, "compared_at"), comparison->now_ms);
-		put_time(record, "restore_noticed", comparison->now_ms);
-	}
-	if (is_restored || comparison->missing_files > 0)
+	if (found.number > comparison->number)
+		handshake_add_restore(record, get_time(record, "compared_at"), comparison->now_ms);
+	if (comparison->missing_files > 0)
 		json_object_del(record, "archived");
 	put_int(record, "compared", MAX(comparison->number, found.number) + 1);
 	put_time(record, "compared_at", comparison->now_ms);
@@ -245,9 +219,7 @@ history_compare(struct zkq_call *call, const char *space, const char *backend_id
 	error = run(call, examine_backend);
 	if (error == ZKQ_OK)
 		error = publish_outcome(&comparison);
-	if (error != ZKQ_OK)
-		return error;
-	log_outcome(&comparison);
-	found.number = MAX(comparison.number, found.number) + 1;
-	return run(call, write_number);
+	if (error == ZKQ_OK)
+		log_outcome(&comparison);
+	return error;
 }

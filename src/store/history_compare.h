@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history_compare.h: notices that files of a history are missing, or that ZooKeeper has been restored. See "The
- * comparison" in PROTOCOL.md.
+ * history_compare.h: notices that files of a history are missing, or that ZooKeeper is older than the last comparison
+ * by version 1.2, which has no heartbeat. See "The comparison" in PROTOCOL.md.
  */
 #pragma once
 
 #include "lib/api/daemon.h"
 #include "store/backend.h"
 
-#define HISTORY_COMPARED_DIRECTORY "compared/" /* in a space; its object is named after the last comparison's number */
+#define HISTORY_COMPARED_DIRECTORY "compared/" /* in a space; version 1.2 names an object there after its comparison */
 
 /* Runs a function on another thread, while the call waits. Returns ZKQ_OK, or an error of the call. */
 typedef int backend_run_fn(struct zkq_call *call, enum backend_status (*function)(void));

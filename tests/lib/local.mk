@@ -25,6 +25,7 @@ LIBRARY_TESTS = \
 	%D%/test_retry \
 	%D%/test_schedule \
 	%D%/test_spec \
+	%D%/test_store_heartbeat \
 	%D%/test_store_history \
 	%D%/test_stored_change \
 	%D%/test_stored_race \
@@ -58,10 +59,13 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
-%C%_test_store_history_SOURCES = %D%/test_store_history.c %D%/store.c %D%/store.h src/store/archiver.c \
-	src/store/backend.c src/store/cleanup.c src/store/handshake.c src/store/history_compare.c \
+SIMULATED_STORE = %D%/store.c %D%/store.h src/store/archiver.c src/store/backend.c src/store/cleanup.c \
+	src/store/former_queues.c src/store/handshake.c src/store/heartbeat.c src/store/history_compare.c \
 	src/store/history_expiry.c src/store/history_load.c src/store/history_references.c src/store/history_writer.c \
 	src/store/inventory.c src/store/references.c src/store/spill_marks.c src/store/sweep.c
+%C%_test_store_heartbeat_SOURCES = %D%/test_store_heartbeat.c $(SIMULATED_STORE)
+%C%_test_store_heartbeat_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_store_history_SOURCES = %D%/test_store_history.c $(SIMULATED_STORE)
 %C%_test_store_history_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_stored_change_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_stored_race_LDADD = %D%/libfixture.a $(LDADD)

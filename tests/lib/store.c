@@ -14,6 +14,7 @@
 #include "lib/api/daemon.h"
 #include "store/cleanup.h"
 #include "store/health.h"
+#include "store/heartbeat.h"
 #include "store/usage.h"
 
 #define OBJECTS_MAX 2000
@@ -230,6 +231,7 @@ timer_set(struct timer *timer, int64_t in_ms)
 /* ---- the session ---- */
 
 bool is_announced = true, owns_backend = true;
+const char *other_space = SPACE;
 char warnings[4096];
 struct health_counters health_counters;
 
@@ -238,7 +240,7 @@ struct health_counters health_counters;
 /* clang-format off */
 const char *session_backend_id(const struct session *session) { return BACKEND_ID; }
 bool session_is_ready(const struct session *session) { return is_announced; }
-json_t *session_list_spaces(const struct session *session) { return json_pack("{sb}", SPACE, true); }
+json_t *session_list_spaces(const struct session *session) { return json_pack("{sbsb}", SPACE, 1, other_space, 1); }
 const char *session_name(const struct session *session) { return "s2"; }
 bool session_owns_backend(const struct session *session) { return owns_backend; }
 void session_wake(struct session *session) {}
@@ -274,6 +276,7 @@ start_store(void)
 	reset_fixture();
 	do_op(OP_SET, "/zkq/queues/default/storekeys", "{\"v\":1,\"id\":\"aaaaaaaaaaaaaaaa\"}", 0);
 	ck_assert(cleanup_init(NULL, NULL, handle));
+	ck_assert(heartbeat_init(NULL, NULL, handle));
 }
 
 void

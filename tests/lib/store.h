@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * store.h: runs the cleanup and the archiver of zkq-store on the handle of fixture.h, with a backend in memory. The
- * work of their threads runs between two dispatches, so a test can act before any operation of the backend.
+ * store.h: runs the cleanup, the archiver and the heartbeat of zkq-store on the handle of fixture.h, with a backend in
+ * memory. The work of their threads runs between two dispatches, so a test can act before any operation of the backend.
  */
 #pragma once
 
@@ -29,6 +29,7 @@ const char *list_objects(const char *directory);
 /* ---- the daemon ---- */
 
 extern bool is_announced, owns_backend; /* both are true at first */
+extern const char *other_space;         /* the session lists it in addition to SPACE; at first it is SPACE */
 extern char warnings[4096];             /* the lines that the store has logged as warnings */
 
 /* Starts with a new fixture, an empty backend, and the record of SPACE in storekeys. Call it once in a process. */

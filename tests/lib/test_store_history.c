@@ -585,7 +585,7 @@ START_TEST(loss_is_reported_once_for_its_days)
 	run_cleanups();
 	ck_assert(has_mark());
 	ck_assert_str_eq(warnings, "");
-	ck_assert_str_eq(list_objects("compared/"), "3");
+	ck_assert_int_eq(get_count(read_record(), "compared"), 3);
 }
 END_TEST
 
@@ -653,19 +653,18 @@ START_TEST(day_of_a_reset_is_counted_again)
 }
 END_TEST
 
+/* Version 1.2 has made the comparisons that the tree has forgotten. */
 START_TEST(restored_tree_is_noticed)
 {
 	plant_counted_files();
 	ensemble_jump(ensemble, 3600 * 1000);
 	put_object("compared/10", "", 0);
 	put_object("compared/9", "", 0);
-	put_status = BACKEND_EXISTS; /* a bucket has repeated the request */
 	run_one_cleanup();
 	ck_assert_str_eq(list_losses(), "2027-01-15T08:00..2027-01-15T09:00");
 	ck_assert(has_prefix(get_string_or(read_record(), "restore_noticed", ""), "2027-01-15T09:00"));
 	ck_assert_ptr_nonnull(strstr(warnings, "is newer than the tree"));
 	ck_assert(!has_mark());
-	ck_assert_str_eq(list_objects("compared/"), "11");
 
 	publish_mark();
 	run_cleanups();
@@ -678,7 +677,6 @@ START_TEST(matching_backups_of_both_sides_are_no_loss)
 	plant_counted_files();
 	run_cleanups();
 	update_record("{'compared':1}");
-	remove_object("compared/2");
 	put_object("compared/1", "", 0);
 	run_cleanups();
 	ck_assert_str_eq(list_losses(), "");
@@ -696,8 +694,6 @@ START_TEST(no_fault_hides_or_invents_a_loss)
 	ck_assert_str_eq(list_losses(), LOSS);
 	ck_assert(!has_mark());
 	ck_assert_ptr_null(get_string(read_record(), "restore_noticed"));
-	ck_assert_int_le(atoi(list_objects("compared/")), get_count(read_record(), "compared"));
-	ck_assert_str_ne(list_objects("compared/"), "");
 }
 END_TEST
 
@@ -718,7 +714,7 @@ START_TEST(failed_comparison_is_logged_and_repeated_later)
 	ck_assert_str_eq(list_losses(), LOSS);
 	cleanup_check(SPACE);
 	run_store(10000);
-	ck_assert_str_eq(list_objects("compared/"), "2");
+	ck_assert_int_eq(get_count(read_record(), "compared"), 2);
 }
 END_TEST
 
@@ -747,7 +743,7 @@ START_TEST(work_of_another_instance_is_no_loss)
 	ck_assert(!on_operation);
 	ck_assert_str_eq(list_losses(), "");
 	ck_assert_str_eq(warnings, "");
-	ck_assert_str_eq(list_objects("compared/"), rivals[_i] == compare_elsewhere ? "3" : "2");
+	ck_assert_int_eq(get_count(read_record(), "compared"), rivals[_i] == compare_elsewhere ? 3 : 2);
 }
 END_TEST
 
@@ -768,7 +764,7 @@ START_TEST(queue_without_a_history_is_not_compared)
 	write_znode(OP_SET, QUEUE, other_settings[_i]);
 	remove_object(FILE_OF("1/2027-01-10.0"));
 	run_cleanups();
-	ck_assert_str_eq(list_objects("compared/"), "1");
+	ck_assert_int_eq(get_count(read_record(), "compared"), 1);
 	ck_assert_ptr_null(get_string(read_record(), "history_since"));
 }
 END_TEST

@@ -238,9 +238,25 @@ START_TEST(method_states_what_is_missing)
 }
 END_TEST
 
+START_TEST(removed_queue_is_named)
+{
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default", "{\"v\":1,\"deleted\":true,\"next\":1}", 0), RC_OK);
+	ck_assert_int_eq(invoke("cluster.usage", "{}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "code"), "RemovedQueues");
+
+	/* The queue has the name of a removed one. */
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default", "{\"v\":1}", 0), RC_OK);
+	make("/zkq/retired/default", "{\"v\":1,\"tail\":0}");
+	make("/zkq/retired/old", "{\"v\":1,\"tail\":1}");
+	ck_assert_int_eq(invoke("cluster.usage", "{'queue':'default'}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "missing"), "message"),
+	    "queue default: removed, so the tasks from before the removal are not counted");
+}
+END_TEST
+
 int
 main(void)
 {
 	return RUN_TESTS("usage", sums_are_what_the_tasks_have_used, truncated_records_are_unreadable,
-	    groups_are_limited, method_states_what_is_missing);
+	    groups_are_limited, method_states_what_is_missing, removed_queue_is_named);
 }

@@ -9,6 +9,7 @@ import signal
 import threading
 
 from harness import backends, pinned, stories
+from harness.httpclient import Web
 from harness.proxy import Forwarder
 from harness.storeclient import Client
 from harness.stories import Cluster
@@ -83,6 +84,19 @@ class Isolation(TeamCase):
             self.assertNotIn(sales.record["token"], self.zkq(None, "admin", "export"))
             self.assertIn("0 errors, 0 notes", self.zkq(None, "admin", "fsck"))
             self.assert_acls_follow_table()
+
+    def test_usage_names_a_removed_queue_to_those_who_could_read_it(self):
+        """The store is down during the removal."""
+        with self.begin_with_short_sessions() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0).store(twin=False).terminate()
+            self.zkq(None, "queue", "remove", "--force", "sales")
+            cluster.store("s2", twin=False)
+            cluster.wait(lambda: "queue sales: removed" in self.run_with("read", "usage").stderr, 60, "the heartbeat")
+            web = Web(cluster, "--config=" + cluster.environment["ZKQ_CONFIG"])
+            for key, codes in {"admin": ["RemovedQueues"], "read": ["FormerQueues"], "render": []}.items():
+                missing = web("POST", "/v1/cluster.usage", {}, token="digest:" + self.secret(key))["missing"]
+                self.assertEqual([entry["code"] for entry in missing if entry.get("queues") == ["sales"]], codes)
 
     def test_recreated_queue_starts_empty(self):
         with Cluster() as cluster:
