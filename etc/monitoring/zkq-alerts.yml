@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} is running out of memory for {{ $labels.account }}. Run: zkq doctor"
 
+      - alert: ZkqResultsStuck
+        expr: zkq_problems{code="ResultsStuck"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Results that no store records fill ZooKeeper, so new work will be refused. Run: zkq doctor"
+
       # The problem lasts for a day after the last loss.
       - alert: ZkqHistoryIncomplete
         expr: zkq_problems{code="HistoryIncomplete"} > 0

@@ -25,6 +25,7 @@ static const struct reason_row {
 	{ "Unreadable", "a record is unreadable", NULL },
 	{ "QueuePaused", "the queue is paused", NULL },
 	{ "StoreDown", "the file store is down", NULL },
+	{ "ResultsStuck", "results fill ZooKeeper", NULL },
 	{ "Throttled", "old results are being removed", NULL },
 	{ "HistoryBehind", "the store is recording old results", NULL },
 	{ "JobLimit", "the job is at its limit", NULL },

@@ -166,6 +166,20 @@ tests:
             exp_annotations:
               summary: "Queue q is running out of memory for keys. Run: zkq doctor"
 
+  - name: results stay stuck
+    interval: 1m
+    input_series:
+      - {series: 'zkq_problems{code="ResultsStuck", level="warning"}', values: 0x4 1x4}
+      - {series: 'zkq_problems{code="QueuePaused", level="warning"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ZkqResultsStuck, exp_alerts: []}
+      - eval_time: 6m
+        alertname: ZkqResultsStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, code: ResultsStuck, level: warning}
+            exp_annotations:
+              summary: "Results that no store records fill ZooKeeper, so new work will be refused. Run: zkq doctor"
+
   - name: a history loses records
     interval: 1m
     input_series:

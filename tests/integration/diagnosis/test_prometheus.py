@@ -192,7 +192,8 @@ class Monitoring(unittest.TestCase):
             expect_alerts(dispatcher.terminate, "ZkqNoLeader")
         # See the tests below, and alerts.yml.
         self.assertEqual(
-            alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqHistoryIncomplete", "ZkqScheduleOverdue"}
+            alert_names() - fired - STORE_ALERTS,
+            {"ZkqDiskLow", "ZkqHistoryIncomplete", "ZkqResultsStuck", "ZkqScheduleOverdue"},
         )
 
     @stories.slow
