@@ -33,6 +33,11 @@ const char *record_encode(struct arena *arena, const struct record *record, size
  */
 bool record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why);
+/*
+ * Like record_decode() for REC_RESULT, but also returns the parsed JSON, which the caller owns. Returns NULL if the
+ * data is invalid.
+ */
+struct json_t *result_decode_and_parse(struct arena *arena, const char *data, size_t len, struct rec_result *result);
 /* The reason that a decoder gives for a record with a later "v". Compare its address. */
 extern const char record_too_new[];
 

@@ -166,6 +166,76 @@ START_TEST(many_stages_make_no_room_for_junk)
 }
 END_TEST
 
+/* Returns a new string with the members 1, 3, 5 and so on. */
+static char *
+list_odd_numbers(int count)
+{
+	char *text = xmalloc((size_t)count * sizeof ",9999999");
+	size_t len = 0;
+
+	for (int i = 0; i < count; i++)
+		len += (size_t)sprintf(text + len, "%s%d", i ? "," : "", 2 * i + 1);
+	return text;
+}
+
+#define JOB_HEAD HEAD "'state':'failed','name':'n',"
+#define SMALL_OUTLINE "'outline':[{'numbers':'1','task':{'label':'l'}}]"
+
+START_TEST(spilled_record_is_bounded)
+{
+	/* The text before and after a long list, and a part that must stay. */
+	static const char *const places[][3] = {
+		{ "'job':{'size':1,'members':{'failed':'1'},'data':{'outline':[{'numbers':", "}]}}", "'failed':'1'" },
+		{ "'job':{'size':1,'data':{" SMALL_OUTLINE "},'members':{'failed':", "}}", SMALL_OUTLINE },
+		{ "'job':{'size':1,'data':{'parts':[[1,1]],'numbers':", "}}", "'parts':[[1,1]]" },
+		{ "'job':{'size':1,'data':{}},'task':{'lineage':{'try':2,'digests':[{'numbers':", "}]}}", "'try':2" },
+		{ "'job':{'size':1,'data':{}},'task':{'lineage':{'digests':[{'numbers':'1-99999'}],'kept':[{'numbers':",
+		    "}]}}", "'digests':[{'numbers':'1-99999'}]" },
+		{ "'attempts':[{'attempt':1,'state':'failed','reason':", "}]", "'name':'n'" },
+		{ "'junk':", "", NULL },
+	};
+	char *numbers = list_odd_numbers(20000);
+	struct task_id id;
+
+	ck_assert(id_parse(ID, &id));
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+		char *quoted = xasprintf(JOB_HEAD "%s'%s'%s}", places[i][0], numbers, places[i][1]);
+		char *result = replace_quotes(quoted), *kept = replace_quotes(places[i][2] ? places[i][2] : "");
+		struct history_line whole, spilled;
+
+		ck_assert(history_make_record(&id, result, strlen(result), &whole));
+		ck_assert_msg(whole.len > SPILLED_LINE_MAX, "%s", places[i][0]);
+		ck_assert(history_make_spilled_record(&id, result, strlen(result), &spilled) == (places[i][2] != NULL));
+		ck_assert_msg(!spilled.text || (spilled.len < 400 && strstr(spilled.text, kept)), "%s", places[i][0]);
+		ck_assert_str_eq(spilled.key.hash, whole.key.hash);
+		free(whole.text);
+		free(spilled.text);
+		free(kept);
+		free(result);
+		free(quoted);
+	}
+	free(numbers);
+}
+END_TEST
+
+START_TEST(spilled_record_loses_only_what_does_not_fit)
+{
+	char *numbers = list_odd_numbers(8000);
+	char *quoted = xasprintf(JOB_HEAD "'job':{'size':1,'data':{'numbers':'%s','outline':[{'numbers':'%s'}]}}}",
+	    numbers, numbers);
+	char *result = replace_quotes(quoted);
+	struct history_line line;
+	struct task_id id;
+
+	ck_assert(id_parse(ID, &id) && history_make_spilled_record(&id, result, strlen(result), &line));
+	ck_assert(strstr(line.text, numbers) && !strstr(line.text, "outline"));
+	free(line.text);
+	free(result);
+	free(quoted);
+	free(numbers);
+}
+END_TEST
+
 START_TEST(hash_covers_the_omitted_definition)
 {
 	struct history_line one, other;
@@ -208,6 +278,8 @@ main(void)
 	tcase_add_test(tcase, records);
 	tcase_add_test(tcase, large_parts_are_left_out);
 	tcase_add_test(tcase, many_stages_make_no_room_for_junk);
+	tcase_add_test(tcase, spilled_record_is_bounded);
+	tcase_add_test(tcase, spilled_record_loses_only_what_does_not_fit);
 	tcase_add_test(tcase, hash_covers_the_omitted_definition);
 	tcase_add_test(tcase, file_names);
 	suite_add_tcase(suite, tcase);

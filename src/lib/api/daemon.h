@@ -30,7 +30,7 @@
  *                                         piece_window_get() piece_window_open()
  *     the history
  *         history/record.h                history_day_of() history_hash() history_make_label() history_make_record()
- *                                         history_parse_key()
+ *                                         history_make_spilled_record() history_parse_key()
  *         history/file.h                  history_compress() history_decompress() history_decompressor_finish()
  *                                         history_decompressor_new() history_parse_name() history_write_name()
  *         reader/retry_key.h              retry_key_read()

@@ -116,6 +116,22 @@ static const struct kept_field stage_task_fields[] = {
 	{ 0 },
 };
 
+/*
+ * What a spilled record loses if it is too large, the least useful first. The results of very large jobs lack the same
+ * parts. Each element is a path of keys.
+ */
+static const char *const optional_parts[][3] = {
+	{ "job", "data", "outline" },
+	{ "job", "members" },
+	{ "task_excerpt", "lineage", "kept" },
+	{ "task_excerpt", "lineage", "digests" },
+	{ "job", "data", "numbers" },
+	{ "reason" },
+	{ "return_spec" },
+	{ "attempts" },
+	{ "job", "data", "parts" },
+};
+
 void
 history_hash(const char *data, size_t len, char hash[HISTORY_HASH_SIZE])
 {
@@ -341,43 +357,86 @@ is_same_task(const struct task_id *one, const struct task_id *other)
 	return one->seg == other->seg && strcmp(one->token, other->token) == 0 && strcmp(one->queue, other->queue) == 0;
 }
 
-/* Returns false unless the data is a valid result of the task. */
-static bool
-find_day(const struct task_id *id, const char *data, size_t len, int32_t *day)
+/* Returns the data as a new object, and sets *day. Returns NULL unless it is a valid result of the task. */
+static json_t *
+parse_result(const struct task_id *id, const char *data, size_t len, int32_t *day)
 {
 	struct arena arena = { 0 };
-	struct record record;
-	const struct rec_result *result = &record.result;
-	const char *why;
-	const bool valid = record_decode(&arena, REC_RESULT, data, len, &record, &why) && is_same_task(&result->id, id);
+	struct rec_result result;
+	json_auto_t *parsed = result_decode_and_parse(&arena, data, len, &result);
+	const bool valid = parsed && is_same_task(&result.id, id);
 
 	if (valid)
-		*day =
-		    history_day_of(result->outcome.ended_wall_ms ? result->outcome.ended_wall_ms : result->at_wall_ms);
+		*day = history_day_of(result.outcome.ended_wall_ms ? result.outcome.ended_wall_ms : result.at_wall_ms);
 	arena_free(&arena);
-	return valid;
+	return valid ? json_incref(parsed) : NULL;
 }
 
-bool
-history_make_record(const struct task_id *id, const char *data, size_t len, struct history_line *line)
+/* One invalid record would make its whole file count as damaged. result has the members from which it was written. */
+static bool
+is_valid_line(struct history_line *line, json_t *result)
+{
+	/* Decoding is slow, and only an excerpt, an outline or a number that overflows by rounding can be invalid. */
+	if (!json_object_get(result, "task_excerpt") && !json_object_get(result, "job") && !has_huge_number(result))
+		return true;
+	json_auto_t *again = parse_result(&line->key.id, line->text, line->len, &line->day);
+
+	return again != NULL;
+}
+
+/* Returns whether the result had the part, with a size that is worth removing. */
+static bool
+drop_optional_part(json_t *result, const char *const path[3])
+{
+	int last = 0;
+
+	for (; last < 2 && path[last + 1]; last++)
+		result = json_object_get(result, path[last]);
+	return measure(json_object_get(result, path[last])) > SHORT_PART_MAX &&
+	    json_object_del(result, path[last]) == 0;
+}
+
+static void
+shorten_line(struct history_line *line, json_t *result, size_t max_bytes)
+{
+	for (size_t i = 0; i < sizeof optional_parts / sizeof *optional_parts && line->len > max_bytes; i++) {
+		if (!drop_optional_part(result, optional_parts[i]))
+			continue;
+		free(line->text);
+		write_line(line, result);
+	}
+}
+
+static bool
+make_record(const struct task_id *id, const char *data, size_t len, size_t max_bytes, struct history_line *line)
 {
 	*line = (struct history_line){ .key.id = *id };
-	if (!find_day(id, data, len, &line->day))
-		return false;
-	json_auto_t *result = parse_json_bytes(data, len, 0, NULL);
+	json_auto_t *result = parse_result(id, data, len, &line->day);
 
-	if (!json_is_object(result))
+	if (!result)
 		return false;
 	history_hash(data, len, line->key.hash);
 	remove_definition(result);
 	delete_members(result, "v id result_hash");
 	write_line(line, result);
-	/* Rounding can make a number overflow, and one invalid record would make its whole file count as damaged. */
-	if (line->len <= HISTORY_LINE_MAX && find_day(id, line->text, line->len, &line->day))
+	shorten_line(line, result, max_bytes);
+	if (line->len <= max_bytes && is_valid_line(line, result))
 		return true;
 	free(line->text);
 	line->text = NULL;
 	return false;
+}
+
+bool
+history_make_record(const struct task_id *id, const char *data, size_t len, struct history_line *line)
+{
+	return make_record(id, data, len, HISTORY_LINE_MAX, line);
+}
+
+bool
+history_make_spilled_record(const struct task_id *id, const char *data, size_t len, struct history_line *line)
+{
+	return make_record(id, data, len, SPILLED_LINE_MAX, line);
 }
 
 void

@@ -25,6 +25,8 @@
 #define HISTORY_HASH_SIZE 17
 /* Bytes of a line, without its newline. This is twice the size of the largest znode. */
 #define HISTORY_LINE_MAX (2 << 20)
+/* The same for a spilled record. Any queue can spill, and records count towards no quota. */
+#define SPILLED_LINE_MAX (64 << 10)
 #define HISTORY_DAY_MS INT64_C(86400000)
 /* In place of a day: the line or the file has labels. */
 #define HISTORY_LABELS (-1)
@@ -53,6 +55,11 @@ int32_t history_day_of(int64_t time_ms);
  * any bytes, so that is not an error of the store.
  */
 bool history_make_record(const struct task_id *id, const char *data, size_t len, struct history_line *line);
+/*
+ * Like history_make_record(), but for a queue without a history. If the line would exceed SPILLED_LINE_MAX, it omits
+ * the parts without which readers can do, such as the outline of a job.
+ */
+bool history_make_spilled_record(const struct task_id *id, const char *data, size_t len, struct history_line *line);
 /* Makes the line which states that the task id was retried as successor; see retry_key_read(). */
 void history_make_label(const struct task_id *id, const struct task_id *successor, struct history_line *line);
 
