@@ -2,7 +2,7 @@
 /*
  * history_references.c: a record keeps its files if it is recent, which means that its task has ended within the
  * queue's --keep time, or if it is a member of a kept job. A job is kept if it is live or recent, or if its retry is
- * a kept job.
+ * a kept job. The records of kept jobs and of their members do not expire either.
  *
  * Only the files of the recent days are read in full. Of the older ones, only those in the segments of kept jobs are
  * read. The sets get only names for which the backend has an object, so a flood of tasks without files needs no memory.
@@ -35,7 +35,8 @@ struct scan {
 	int32_t first_day; /* the first day whose files are read in full */
 	struct listed_file *files;
 	int file_count, file_room;
-	struct name_set pieces, outputs; /* the digests and the tokens for which the backend has objects */
+	const struct history_file *current; /* the file that is being read */
+	struct name_set pieces, outputs;    /* the digests and the tokens for which the backend has objects */
 
 	struct name_set jobs, member_segments; /* the tokens of the kept jobs, and the segments of their members */
 	struct task_id *earlier_tries;         /* jobs that are to be kept, but have yet to be looked for */
@@ -128,6 +129,7 @@ read_file(struct scan *scan, const struct listed_file *listed, history_line_fn *
 		return;
 	history_write_name(&listed->file, relative);
 	snprintf(name, sizeof name, "%s/" HISTORY_DIRECTORY "%s", scan->space, relative);
+	scan->current = &listed->file;
 	scan->has_invalid_record = false;
 	const enum backend_status status = history_load(name, listed->size, on_line, scan, &is_intact);
 
@@ -196,6 +198,12 @@ add_objects(struct scan *scan, const struct rec_result *result)
 
 	name_set_add_digests(roots, result->outcome.files_sha256, SHA256_HEX_SIZE);
 	name_set_add(&references->ended, result->token, strlen(result->token));
+}
+
+static void
+keep_current_file(struct scan *scan)
+{
+	name_set_add(&scan->references->needed_files, (const char *)scan->current, sizeof *scan->current);
 }
 
 /* ---- jobs ---- */
@@ -267,6 +275,7 @@ on_line_of_earlier_try(void *context, const struct history_key *key, const char 
 		return;
 	const struct rec_result *result = decode_record(scan, text, len);
 
+	keep_current_file(scan);
 	if (result && result->job)
 		keep_job(scan, result->token, &result->job->data);
 }
@@ -306,6 +315,7 @@ on_line_of_old_member(void *context, const struct history_key *key, const char *
 
 	if (!token_is_member(key->id.token, job, NULL) || !name_set_has(&scan->jobs, job, TOKEN_LEN))
 		return;
+	keep_current_file(scan);
 	if (!may_have_objects(scan, key, text))
 		return;
 	const struct rec_result *result = decode_record(scan, text, len);
@@ -328,6 +338,48 @@ read_old_members(struct scan *scan)
 	}
 }
 
+/* ---- expiry ---- */
+
+static bool
+may_expire(const struct scan *scan, const struct history_file *file)
+{
+	const struct references *references = scan->references;
+
+	return references->expires_records && references->record_age_ms > 0 &&
+	    file->day < history_day_of(references->began_ms - references->record_age_ms);
+}
+
+static bool
+has_expiring_files(const struct scan *scan)
+{
+	for (int i = 0; i < scan->file_count; i++)
+		if (may_expire(scan, &scan->files[i].file))
+			return true;
+	return false;
+}
+
+static void
+on_line_of_old_result(void *context, const struct history_key *key, const char *text, size_t len)
+{
+	struct scan *scan = context;
+
+	(void)text, (void)len;
+	if (name_set_has(&scan->references->ended, key->id.token, strlen(key->id.token)))
+		keep_current_file(scan);
+}
+
+/* An old result, such as an open failure, can still be in ZooKeeper. The mark tells the leader that it has a record. */
+static void
+read_old_results(struct scan *scan)
+{
+	for (int i = 0; i < scan->file_count; i++) {
+		const struct history_file *file = &scan->files[i].file;
+
+		if (may_expire(scan, file) && has_segment(&scan->references->result_segments, file->seg))
+			read_file(scan, &scan->files[i], on_line_of_old_result);
+	}
+}
+
 /* ---- the scan ---- */
 
 static void
@@ -338,9 +390,11 @@ read_history(struct scan *scan)
 		return;
 	visit_objects(scan, "in/", add_piece);
 	visit_objects(scan, "out/", add_output);
-	if (scan->pieces.count == 0 && scan->outputs.count == 0)
+	if (scan->pieces.count == 0 && scan->outputs.count == 0 && !has_expiring_files(scan))
 		return;
 
+	if (scan->references->keep_history.state == KEEP_HISTORY_UNSET)
+		read_old_results(scan);
 	read_recent(scan);
 	for (int length = 1; scan->earlier_count > 0 && length < RETRY_CHAIN_MAX; length++)
 		read_earlier_tries(scan);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history_references.h: finds the output and the returned files that the records of a queue's history keep. See "The
- * file store" in PROTOCOL.md. The function blocks, and does not log.
+ * history_references.h: finds the output and the returned files that the records of a queue's history keep, and the
+ * old records that are still needed. See "The file store" in PROTOCOL.md. The function blocks, and does not log.
  */
 #pragma once
 
@@ -9,8 +9,8 @@
 #include "store/references.h"
 
 /*
- * Adds to the sets inputs, released and ended. references must come from a complete scan that has ended before this
- * call, so that a result which has left ZooKeeper during that scan is found here.
+ * Adds to the sets inputs, released, ended and needed_files. references must come from a complete scan that has ended
+ * before this call, so that a result which has left ZooKeeper during that scan is found here.
  *
  * The records of given tasks are also looked for if they have expired, up to given_age_s seconds before the scan.
  *

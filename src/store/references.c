@@ -10,6 +10,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "codec/hash.h"
 #include "codec/json.h"
@@ -120,7 +121,8 @@ void
 references_free(struct references *references)
 {
 	struct name_set *sets[] = { &references->inputs, &references->released, &references->live, &references->ended,
-		&references->given_tokens, &references->given_jobs };
+		&references->given_tokens, &references->given_jobs, &references->result_segments,
+		&references->needed_files };
 
 	for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
 		name_set_free(sets[i]);
@@ -295,6 +297,13 @@ add_live(struct scan *scan, const struct node *task)
 		put_id(scan->job_ids, id.token, &id);
 }
 
+static void
+add_result(struct references *references, const struct node *result)
+{
+	name_set_add(&references->ended, result->task.token, strlen(result->task.token));
+	name_set_add(&references->result_segments, (const char *)&result->seg, sizeof result->seg);
+}
+
 /* An update may have renamed a task between the listing of its segment and the read of its data. */
 static int
 read_renamed(struct scan *scan, struct node segment)
@@ -328,7 +337,7 @@ scan_children(struct scan *scan, struct node parent, bool may_vanish)
 		if (child->kind == NODE_TASK)
 			add_live(scan, child);
 		if (child->kind == NODE_RESULT)
-			name_set_add(&scan->references->ended, child->task.token, strlen(child->task.token));
+			add_result(scan->references, child);
 		if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG)
 			error = scan_children(scan, *child, true);
 		else if (may_name_inputs(scan->references, child))
@@ -340,6 +349,17 @@ scan_children(struct scan *scan, struct node parent, bool may_vanish)
 		error = read_renamed(scan, parent);
 	arena_release(&call->arena, mark);
 	return error;
+}
+
+static int64_t
+find_record_age(const struct rec_queue *queue, bool has_spill)
+{
+	/* A record that version 1.0 or another client has written can have --keep above --keep-history. */
+	if (queue_has_history(queue))
+		return MAX(queue->keep_history.ms, queue->retain_age_ms);
+	if (queue->keep_history.state == KEEP_HISTORY_NONE || queue->is_history_unreadable || queue->invalid)
+		return 0;
+	return has_spill ? queue->retain_age_ms : 0;
 }
 
 int
@@ -374,6 +394,7 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		    "no valid queue owns these files; remove them by hand if they are obsolete");
 	references->keep_ms = config->record.queue.retain_age_ms;
 	references->keep_history = config->record.queue.keep_history;
+	references->record_age_ms = find_record_age(&config->record.queue, references->has_spill);
 	references->has_queue = true;
 	references->began_ms = link_wall_ms();
 	references->reads_results |= references->reads_history && queue_has_history(&config->record.queue);

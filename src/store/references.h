@@ -34,10 +34,12 @@ struct job_reference {
 
 struct references {
 	/* Set by the caller: */
-	bool reads_results;  /* if false, inputs lacks the returned files, so no piece may be deleted */
-	bool reads_history;  /* history_references_add() follows, so a queue with a history needs reads_results */
-	const json_t *given; /* an array with the tokens of ended tasks whose files are to be deleted, or NULL */
-	bool only_returned;  /* released does not get their sent files */
+	bool reads_results;   /* if false, inputs lacks the returned files, so no piece may be deleted */
+	bool reads_history;   /* history_references_add() follows, so a queue with a history needs reads_results */
+	const json_t *given;  /* an array with the tokens of ended tasks whose files are to be deleted, or NULL */
+	bool only_returned;   /* released does not get their sent files */
+	bool expires_records; /* history_references_add() is to fill needed_files */
+	bool has_spill;       /* the space has marks of spilled files */
 
 	struct name_set inputs;                   /* the SHA-256 of piece lists and manifests */
 	struct name_set released;                 /* likewise, of the given tasks */
@@ -47,6 +49,11 @@ struct references {
 	struct keep_history keep_history;         /* KEEP_HISTORY_NONE if the queue has been deleted */
 	bool has_queue;                           /* false if the queue has been deleted */
 	struct name_set given_tokens, given_jobs; /* the given tasks, and the jobs of the given members */
+
+	/* The age at which records expire; without a history, only spilled ones do. 0 = none expire by their age. */
+	int64_t record_age_ms;
+	struct name_set result_segments; /* the numbers of the segments that have results, as uint32_t */
+	struct name_set needed_files;    /* each struct history_file that must stay even if it has that age */
 
 	int64_t began_ms;           /* the wall clock before the scan */
 	struct job_reference *jobs; /* has the ended jobs only with reads_results */

@@ -352,7 +352,10 @@ forbid_operation_after_failure(const char *operation, const char *name)
 /* A later success must not hide the failure, or labels could be deleted before their records. */
 START_TEST(expiry_ends_at_the_first_failure)
 {
-	struct history_expiry expiry = { SPACE, { KEEP_HISTORY_TIME, KEEP_S * 1000 }, link_wall_ms() / 1000, true, 0 };
+	struct history_expiry expiry = { .space = SPACE,
+		.setting = { KEEP_HISTORY_TIME, KEEP_S * 1000 },
+		.now_s = link_wall_ms() / 1000,
+		.is_due = true };
 
 	put_object("expiry/1", "", OLD_S);
 	put_object("expiry/2", "", OLD_S);
@@ -1281,6 +1284,256 @@ START_TEST(damage_matters_only_if_the_file_is_needed)
 }
 END_TEST
 
+/* ---- spilling ---- */
+
+#define NO_HISTORY "{'v':1,'retain_age':86400}"
+#define SPILL_STAMP "expiry/spill-86400"
+
+static void
+request_spill(void)
+{
+	write_znode(OP_SET, QUEUE "/done", "{'v':1,'horizon_ms':0,'spill':true}");
+	run_store(500);
+}
+
+static void
+start_spill(void)
+{
+	write_znode(OP_SET, QUEUE, NO_HISTORY);
+	ck_assert(archiver_start(NULL, NULL, handle));
+	create_result(0, "aaaaaaaaaaaa");
+	request_spill();
+}
+
+START_TEST(only_a_request_starts_a_spill)
+{
+	static const char *const refusing[] = { "{'v':1,'keep_history':0}", "{'v':1,'deleted':true}", "invalid" };
+
+	write_znode(OP_SET, QUEUE, NO_HISTORY);
+	run_first_pass();
+	for (int i = 0; i < COUNT(refusing); i++) {
+		write_znode(OP_SET, QUEUE, refusing[i]);
+		request_spill();
+	}
+	ck_assert_str_eq(list_objects(""), "");
+
+	write_znode(OP_SET, QUEUE, NO_HISTORY);
+	run_store(500);
+	ck_assert_str_eq(list_objects(""), "history/0/2027-01-14.0 spilled/0.2027-01-14.0");
+	ck_assert_int_eq(get_count(read_record(), "archived"), find_znode(QUEUE "/done")->stat.mzxid);
+	/* Clients of version 1.2 would take this member for a stopped history. */
+	ck_assert_ptr_null(get_string(read_record(), "archived_at"));
+}
+END_TEST
+
+START_TEST(leader_learns_the_time_of_a_spill)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	update_record("{'archived_at':'2027-01-01T00:00:00Z'}");
+	start_spill();
+	const char *data = find_znode(QUEUE "/storekeys")->blob->data;
+
+	ck_assert(record_decode(&arena, REC_STORE, data, strlen(data), &record, &why));
+	ck_assert_int_eq(record.store.mark.at_ms, find_znode(QUEUE "/done")->stat.mtime_ms);
+	arena_free(&arena);
+}
+END_TEST
+
+static int results_read;
+
+static void
+count_result_reads(const struct zk_request *request)
+{
+	results_read += request->kind == REQ_GET && request->node.kind == NODE_RESULT;
+}
+
+START_TEST(pass_reads_only_new_results_until_the_mark_is_dropped)
+{
+	on_send = count_result_reads;
+	start_spill();
+	create_result(0, "bbbbbbbbbbbb");
+	request_spill();
+	create_result(0, "cccccccccccc");
+	request_spill();
+	ck_assert_int_eq(results_read, 3);
+
+	drop_mark();
+	run_store(500);
+	ck_assert_int_eq(results_read, 6);
+	ck_assert(has_object(FILE_OF("0/2027-01-14.0")));
+}
+END_TEST
+
+/* The task runs again in the restored tree, whose mark is that of the last pass. */
+START_TEST(pass_reads_all_results_after_a_restore)
+{
+	start_spill();
+	write_znode(OP_SET, QUEUE "/done", "{'v':1,'spill':true}");
+	backup = ensemble_copy(ensemble);
+	const int64_t mark = find_znode(QUEUE "/done")->stat.mzxid;
+
+	write_znode(OP_CREATE, QUEUE "/done/0/cccccccccccc", "{'v':1,'id':'default.0.cccccccccccc','state':'done'}");
+	run_store(500);
+	restore_tree();
+	char *members = xasprintf("{'archived':%lld}", (long long)mark);
+
+	update_record(members);
+	free(members);
+	write_znode(OP_SET, QUEUE "/done", "{'v':1,'spill':true}");
+	run_store(3000);
+	ck_assert_str_eq(list_objects("history/0/"), "1970-01-01.0 2027-01-14.0 2027-01-14.1");
+}
+END_TEST
+
+START_TEST(no_fault_leaves_a_spilled_file_without_a_mark)
+{
+	failing_operation = _i;
+	start_spill();
+	ck_assert(has_object("spilled/0.2027-01-14.0") || !has_object(FILE_OF("0/2027-01-14.0")));
+	run_store(2000);
+	ck_assert_str_eq(list_objects(""), "history/0/2027-01-14.0 spilled/0.2027-01-14.0");
+}
+END_TEST
+
+START_TEST(history_adopts_a_spill)
+{
+	start_spill();
+	failing_operation = _i ? operations + _i : 0;
+	write_znode(OP_SET, QUEUE, "{'v':1,'keep_history':864000}");
+	run_store(2000);
+	ck_assert_str_eq(list_objects(""), "history/0/2027-01-14.0");
+	expect_complete_pass("2027-01-14.0");
+	operations = 0;
+	run_store(2000);
+	ck_assert_int_eq(operations, 0);
+}
+END_TEST
+
+/* name is SEGMENT/DAY.N. */
+static void
+put_spilled(const char *name, const char *lines)
+{
+	char *file = xasprintf(FILE_OF("%s"), name), *mark = xasprintf("spilled/%s", name), *text = unquote(lines);
+
+	*strrchr(mark, '/') = '.';
+	put_object(file, text, OLD_S);
+	put_object(mark, "", OLD_S);
+	free(file);
+	free(mark);
+	free(text);
+}
+
+static void
+plant_old_spill(void)
+{
+	write_znode(OP_SET, QUEUE, NO_HISTORY);
+	put_object(SPILL_STAMP, "", DAY_S);
+	put_spilled("1/2027-01-10.0", RECORD("1.tttttttttttt", "10", ""));
+}
+
+START_TEST(spill_expires_but_a_stopped_history_stays)
+{
+	plant_old_spill();
+	put_spilled("1/retried.0", "");
+	put_spilled("2/2027-01-10.1", "");
+	put_spilled("2/2027-01-14.0", "");
+	put_spilled("2/retried.0", "");
+	put_object(FILE_OF("2/2027-01-10.0"), "", OLD_S);
+	put_object(FILE_OF("3/retried.0"), "", OLD_S);
+	put_object("spilled/4.2027-01-10.0", "", DAY_S); /* its write has failed */
+	put_object("spilled/4.2027-01-15.0", "", 60);
+	put_object("spilled/foreign", "", OLD_S);
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "2/2027-01-10.0 2/2027-01-14.0 2/retried.0 3/retried.0");
+	ck_assert_str_eq(list_objects("spilled/"), "2.2027-01-14.0 2.retried.0 4.2027-01-15.0 foreign");
+	ck_assert_str_eq(get_string(read_record(), "history_since"), "2027-01-10T23:59:59.999Z");
+	ck_assert(has_mark());
+}
+END_TEST
+
+static const char *const sparing_settings[] = { "{'v':1,'retain_age':86400,'keep_history':'400d'}",
+	"{'v':1,'retain_age':86400,'weight':'x'}", "{'v':1,'retain_age':86401}", "{'v':1,'keep_history':0}",
+	"{'v':1,'retain_age':86400,'keep_history':86400}" };
+
+/* Each setting is unreadable or new. */
+START_TEST(change_of_the_settings_deletes_no_spill)
+{
+	plant_old_spill();
+	write_znode(OP_SET, QUEUE, sparing_settings[_i]);
+	run_cleanups();
+	ck_assert(has_object(FILE_OF("1/2027-01-10.0")) && !has_object(SPILL_STAMP));
+	ck_assert(has_object("spilled/1.2027-01-10.0") == (_i != COUNT(sparing_settings) - 1));
+	ck_assert((*list_objects("expiry/") != '\0') == (_i >= 2));
+}
+END_TEST
+
+START_TEST(setting_0_deletes_a_spill)
+{
+	plant_old_spill();
+	write_znode(OP_SET, QUEUE, "{'v':1,'keep_history':0}");
+	put_object("expiry/0", "", DAY_S);
+	run_cleanups();
+	ck_assert_str_eq(list_objects(""), "expiry/0");
+}
+END_TEST
+
+START_TEST(no_fault_deletes_a_needed_spilled_record)
+{
+	plant_old_spill();
+	put_spilled("0/2027-01-10.0", RECORD("0.aaaaaaaaaaaa", "10", ""));
+	put_spilled("0/2027-01-10.1", RECORD("0.bbbbbbbbbbbb", "10", ""));
+	put_object(FILE_OF("2/2027-01-10.0"), "", OLD_S);
+	create_result(0, "aaaaaaaaaaaa");
+	failing_operation = _i;
+	run_one_cleanup();
+	ck_assert(_i > 0 || operations < 2 * OPERATIONS_MAX_OF_CLEANUP);
+	failing_operation = 0;
+	put_object(SPILL_STAMP, "", DAY_S);
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "0/2027-01-10.0 2/2027-01-10.0");
+
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/0/aaaaaaaaaaaa", NULL, 0), RC_OK);
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "2/2027-01-10.0");
+	ck_assert_str_eq(list_objects("spilled/"), "");
+}
+END_TEST
+
+START_TEST(wrong_clock_of_the_store_deletes_no_spill)
+{
+	plant_old_spill();
+	put_spilled("1/2027-01-14.0", "");
+	local_clock_error_ms = INT64_C(365000) * DAY_S;
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "1/2027-01-14.0");
+}
+END_TEST
+
+/* The recent job r retries the old job f. No task has output or files, which would be another reason to read. */
+START_TEST(records_last_as_long_as_the_last_try_of_their_job)
+{
+	plant_old_spill();
+	if (_i == 1) {
+		write_znode(OP_SET, QUEUE, "{'v':1,'retain_age':86400,'keep_history':86400}");
+		put_object("expiry/86400", "", DAY_S);
+	}
+	put_spilled("1/2027-01-09.0", RECORD("1.ffffffffffff_1", "09", ""));
+	put_spilled("1/2027-01-09.1", RECORD("1.oooooooooooo_1", "09", ""));
+	put_spilled("2/2027-01-10.0", RECORD("2.ffffffffffff", "10", JOB("1", "")));
+	put_spilled("2/2027-01-10.1", RECORD("2.oooooooooooo", "10", JOB("1", "")));
+	put_spilled("3/2027-01-14.0", RECORD("3.rrrrrrrrrrrr", "14", JOB("3", ",'retry_of':'default.2.ffffffffffff'")));
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "1/2027-01-09.0 2/2027-01-10.0 3/2027-01-14.0");
+
+	ensemble_jump(ensemble, 24 * HOUR_MS);
+	run_cleanups();
+	ck_assert_str_eq(list_objects("history/"), "");
+}
+END_TEST
+
 /* ---- the horizon ---- */
 
 START_TEST(horizon_covers_every_removal)
@@ -1379,6 +1632,20 @@ main(void)
 	tcase_add_loop_test(tcase, damage_matters_only_if_the_file_is_needed, 0, COUNT(damages));
 	tcase_add_test(tcase, chain_of_retries_is_bounded);
 	tcase_add_test(tcase, horizon_covers_every_removal);
+
+	tcase = add_case(suite, "spill");
+	tcase_add_test(tcase, only_a_request_starts_a_spill);
+	tcase_add_test(tcase, leader_learns_the_time_of_a_spill);
+	tcase_add_test(tcase, pass_reads_only_new_results_until_the_mark_is_dropped);
+	tcase_add_test(tcase, pass_reads_all_results_after_a_restore);
+	tcase_add_loop_test(tcase, no_fault_leaves_a_spilled_file_without_a_mark, 1, 4);
+	tcase_add_loop_test(tcase, history_adopts_a_spill, 0, 3);
+	tcase_add_test(tcase, spill_expires_but_a_stopped_history_stays);
+	tcase_add_loop_test(tcase, change_of_the_settings_deletes_no_spill, 0, COUNT(sparing_settings));
+	tcase_add_test(tcase, setting_0_deletes_a_spill);
+	tcase_add_loop_test(tcase, no_fault_deletes_a_needed_spilled_record, 0, 2 * OPERATIONS_MAX_OF_CLEANUP);
+	tcase_add_test(tcase, wrong_clock_of_the_store_deletes_no_spill);
+	tcase_add_loop_test(tcase, records_last_as_long_as_the_last_try_of_their_job, 0, 2);
 
 	tcase = add_case(suite, "faults");
 	tcase_add_loop_test(tcase, no_fault_deletes_early_or_unannounced, 0, FAULT_CASES);
