@@ -316,6 +316,7 @@ class StoredOutput(unittest.TestCase):
         script = "echo try $ZKQ_ATTEMPT; test $ZKQ_ATTEMPT -lt 11 || exec sleep 600"
         task = self.client.submit("--restart=always", "--retry-delay=1ms", "--shell", script)
         self.cluster.wait(lambda: glob.glob("%s/logs/%s/11.*" % (self.worker.state_dir, task)), 180, "the restarts")
+        self.assertTrue(os.path.exists("%s/logs/%s/1.stdout" % (self.worker.state_dir, task)))
         self.cluster.store("s2")
         self.wait_for_uploads()
         self.assertEqual(len(self.stored(task, "manifest")), 10)
