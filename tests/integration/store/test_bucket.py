@@ -153,7 +153,11 @@ class StoreBucket(BucketCase):
             self.assertEqual(self.client.request("GET", "/readyz")[0], 503)
         self.fail_pieces(None)
         cluster.wait(lambda: self.client.request("GET", "/readyz")[0] == 200, 60, "the store works again")
-        cluster.wait(lambda: list(bucket.objects) == ["id"], 60, "the probes have left nothing")
+
+        def list_directories():
+            return {name.partition("/")[0] for name in list(bucket.objects)}
+
+        cluster.wait(lambda: list_directories() == {"id", "heartbeat"}, 60, "the probes have left nothing")
 
 
 class Deletion(BucketCase):
