@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * halt.c: moves tasks into and out of TASK_HALTED.
+ * halt.c: finds the regular runs of a halted queue, and has its other tasks moved to TASK_HALTED.
  *
  * Placement cannot do this by closing classes, as it does for back pressure, because a regular run has the same class
  * as the tasks of users. Only the table of its schedule shows that a task is a regular run.
  */
 #include "core/leader/leader.h"
-#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
@@ -21,30 +20,9 @@ mark_regular_runs(void *context, const struct rec_cursor *table)
 	for (const struct rec_try *try = table->live; try < table->live + table->live_count; try++) {
 		struct task *task = try->by_user ? NULL : segment_find_task(queue, &try->id);
 
-		if (!task || task->is_regular_run)
-			continue;
-		task->is_regular_run = true;
-		queue->halt_changed = true;
+		if (task)
+			task_mark_regular_run(task);
 	}
-}
-
-static bool
-is_in_wrong_phase(const struct task *task)
-{
-	if (task->phase == TASK_HALTED)
-		return !task_is_halted(task);
-	return (task->phase == TASK_WAITING || task->phase == TASK_BOUND) && task_is_halted(task);
-}
-
-/* The order of submission matters, because a job admits its members as they become ready. */
-static void
-update_phases(struct tree *tree, struct queue *queue)
-{
-	queue->halt_changed = false;
-	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
-		for (uint32_t i = 0; i < segment->task_count && !segment->gone; i++)
-			if (is_in_wrong_phase(segment->tasks[i]))
-				task_proceed(tree, segment->tasks[i]);
 }
 
 void
@@ -61,7 +39,7 @@ halt_run(struct dispatcher *d)
 			plan_wake(d->plan, state->poll_ms);
 		if (!queue->halt_changed)
 			continue;
-		update_phases(d->tree, queue);
+		task_apply_halt(d->tree, queue);
 		plan_wake(d->plan, d->now_ms + 1); /* the rules for jobs and requests have already run in this step */
 	}
 }

@@ -11,6 +11,7 @@
 struct memory_budget_rule {
 	int64_t live_bytes; /* the present size of everything other than results, without reservations */
 	bool is_half_full;  /* the tree uses more than half of the budget, so results need records */
+	bool has_adopted;   /* is_half_full is valid, at first as the previous leader has published it */
 	int64_t next_ms;    /* the estimates are not updated before this time */
 	enum {
 		BUDGET_WRITTEN, /* ZooKeeper has the record in tree.budget */
@@ -29,7 +30,3 @@ struct memory_budget_queue {
 };
 
 void memory_budget_run(struct dispatcher *d);
-/* Returns the leader's own view of the queue, or the published one while it has no estimate. */
-struct budget memory_budget_of(const struct dispatcher *d, const struct queue *queue);
-/* Like memory_budget_rule.is_half_full, but also valid before the first estimate, once tree.budget_read is set. */
-bool memory_budget_is_half_full(const struct dispatcher *d);

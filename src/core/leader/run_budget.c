@@ -25,12 +25,20 @@ forget_measured_runs(struct run_budget_rule *rule, int64_t now_ms)
 	rule->period = period;
 }
 
+struct budget
+run_budget_view(const struct dispatcher *d, const struct queue *queue)
+{
+	const struct budget budget = queue->rules->memory_budget.budget;
+
+	return budget.limit > 0 ? budget : budget_of_queue(&d->tree->budget, queue->name);
+}
+
 /* Many schedules are due at the same moment, and must not all be given the same room. */
 enum run_room
 run_budget_check(struct dispatcher *d, const struct queue *queue, const struct rec_schedule *schedule)
 {
 	struct run_budget_rule *rule = &d->rules.run_budget;
-	const struct budget budget = memory_budget_of(d, queue);
+	const struct budget budget = run_budget_view(d, queue);
 	const int64_t spare_bytes = budget_run_room(&budget) - count_run_bytes(schedule);
 
 	if (spare_bytes < 0)

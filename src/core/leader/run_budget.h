@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/leader/rule.h"
+#include "core/model/budget.h"
 
 /* The runs that the estimates may not include yet. */
 struct run_budget_rule {
@@ -18,6 +19,8 @@ enum run_room {
 	RUN_DOES_NOT_FIT,
 };
 
+/* Returns the leader's own view of the queue's budget, or the published one while a new leader has no estimate. */
+struct budget run_budget_view(const struct dispatcher *d, const struct queue *queue);
 /* Returns whether the budget has room for a regular run of a schedule of this queue. */
 enum run_room run_budget_check(struct dispatcher *d, const struct queue *queue, const struct rec_schedule *schedule);
 /* Reports that such a run is being created. */

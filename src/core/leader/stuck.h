@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * stuck.h: while no store records the results of a queue, finds out which of them are stuck in ZooKeeper, and which may
- * still make room. This file only reads; retention.c, its only caller, decides what is removed. See "Stuck results" in
+ * still make room. This file only reads; retention.c decides what is removed. See "Stuck results" in
  * PROTOCOL.md.
  */
 #pragma once
