@@ -189,15 +189,26 @@ log_outcome(const struct comparison *comparison)
 		    found.space);
 }
 
+/* The leader relies on the mark of a spill as on that of a history. */
+static bool
+is_recorded(const struct rec_queue *queue, struct handshake handshake)
+{
+	json_auto_t *record = store_record_parse(handshake.store);
+
+	if (queue->keep_history.state != KEEP_HISTORY_UNSET)
+		return queue_has_history(queue);
+	return get_bool(record, "has_spill") && get_string(record, "archived_to");
+}
+
 int
 history_compare(struct zkq_call *call, const char *space, const char *backend_id, backend_run_fn *run)
 {
 	struct comparison comparison = { .call = call, .queue = arena_copy(&call->arena, space, strcspn(space, ".")) };
 	const struct zk_reply *settings = call_get(call, node_of_queue(NODE_QUEUE, comparison.queue), REC_QUEUE);
-	struct handshake handshake = { 0 };
+	struct handshake handshake = handshake_request(call, comparison.queue);
 	int error = call_await(call);
 
-	if (error != ZKQ_OK || !has_record(settings) || !queue_has_history(&settings->record.queue))
+	if (error != ZKQ_OK || !has_record(settings) || !is_recorded(&settings->record.queue, handshake))
 		return error;
 	error = handshake_touch(call, space, &handshake);
 	if (error != ZKQ_OK || !handshake_is_of_space(handshake, space))

@@ -420,7 +420,9 @@ START_TEST(queue_with_records_is_not_empty)
 	} cases[] = {
 		{ "{\"v\":1,\"keep_history\":34560000}", "{\"v\":1}", "", "'zkq results -Q q " },
 		{ "{\"v\":1,\"keep_history\":34560000}", "", "", NULL },
+		{ "{\"v\":1,\"keep_history\":34560000}", "{\"v\":1,\"horizon_ms\":0}", "", NULL },
 		{ "{\"v\":1}", "{\"v\":1}", "", NULL },
+		{ "{\"v\":1}", "{\"v\":1,\"spilled_ms\":1}", "{\"spilled_at\":\"2026-03-01T00:00:00Z\"}", NULL },
 		{ "{\"v\":1}", "{\"v\":1}", "{\"archived_at\":\"2026-03-01T00:00:00Z\"}", "'zkq queue set q " },
 		{ "{\"v\":1,\"keep_history\":0}", "{\"v\":1}", "{\"archived_at\":\"2026-03-01T00:00:00Z\"}", NULL },
 	};

@@ -1412,6 +1412,22 @@ START_TEST(history_adopts_a_spill)
 }
 END_TEST
 
+START_TEST(lost_spilled_file_is_written_again)
+{
+	start_spill();
+	remove_object(FILE_OF("0/2027-01-14.0"));
+	run_cleanups();
+	run_store(500);
+	ck_assert_str_eq(list_losses(), "2027-01-14T00:00..2027-01-14T23:59");
+	ck_assert(has_object(FILE_OF("0/2027-01-14.0")));
+
+	/* After a reset of the store, no pass may follow, so the comparison must not wait for one. */
+	write_znode(OP_SET, QUEUE "/done", "");
+	update_record("{'archived_to':null}");
+	run_cleanups();
+}
+END_TEST
+
 /* name is SEGMENT/DAY.N. */
 static void
 put_spilled(const char *name, const char *lines)
@@ -1640,6 +1656,7 @@ main(void)
 	tcase_add_test(tcase, pass_reads_all_results_after_a_restore);
 	tcase_add_loop_test(tcase, no_fault_leaves_a_spilled_file_without_a_mark, 1, 4);
 	tcase_add_loop_test(tcase, history_adopts_a_spill, 0, 3);
+	tcase_add_test(tcase, lost_spilled_file_is_written_again);
 	tcase_add_test(tcase, spill_expires_but_a_stopped_history_stays);
 	tcase_add_loop_test(tcase, change_of_the_settings_deletes_no_spill, 0, COUNT(sparing_settings));
 	tcase_add_test(tcase, setting_0_deletes_a_spill);
