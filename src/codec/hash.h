@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hash.h: the hash of task classes, affinity keys and idempotency keys that appears in znode names, and
- * the hash by which failures are grouped.
+ * hash.h: the hash by which failures are grouped, and text_hash() for the names of znodes.
  */
 #pragma once
 
-#include <stddef.h>
-#include <stdint.h>
-
-/* Returns the 64-bit FNV-1a hash of text, mixed with the splitmix64 finalizer. Never 0, which means "no key". */
-uint64_t text_hash(const char *text, size_t len);
+#include "core/util/text_hash.h"
 
 /* An error hash has six hexadecimal digits: short enough to type, and a hundred different errors rarely share one. */
 #define ERROR_HASH_SIZE 7

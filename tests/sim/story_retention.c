@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "codec/path.h"
+#include "core/model/eviction.h"
 #include "instants.h"
 
 #define FAILS "\"ends\":\"2\""
@@ -227,6 +228,103 @@ START_TEST(result_is_kept_until_the_table_has_its_outcome)
 }
 END_TEST
 
+/* Returns "x" for each of the first count rows that is an open failure, and "-" for the others. */
+static const char *
+open_rows(int count)
+{
+	static char text[100];
+	const struct rec_cursor cursor = table();
+
+	for (int i = 0; i < count; i++)
+		text[i] = cursor.runs[i].open ? 'x' : '-';
+	text[count] = '\0';
+	return text;
+}
+
+static void
+make_node(struct node node, const char *data)
+{
+	char path[PATH_BUFFER];
+
+	path_write(SIM_ROOT, &node, false, path, sizeof path);
+	person_make(cluster, path, data);
+}
+
+/* Of eight failed runs, the first is evicted and then dismissed, the second evicted, and the last two are closed. */
+START_TEST(evicted_run_stays_an_open_failure)
+{
+	struct task_id runs[8];
+
+	story_conf(&conf);
+	conf.segment_size = 2;
+	conf.failure_count = 4;
+	begin();
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]," FAILS "}}");
+	while (table().run_count < 8 || table().live_count > 0)
+		story_run_ms(story, 1000);
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
+	for (int i = 0; i < 8; i++)
+		ck_assert(id_parse(table().runs[i].id, &runs[i]));
+	submit(4, NULL);
+	story_run_ms(story, 10 * MINUTE_MS);
+	replace_leader();
+	story_run_ms(story, 5 * MINUTE_MS);
+	ck_assert(!exists(node_result(&runs[0])) && !exists(node_result(&runs[1])));
+	ck_assert_str_eq(open_rows(8), "xxxxxxxx");
+
+	make_node(node_label(&runs[6], LABEL_DISMISSED), "");
+	make_node(node_label(&runs[7], LABEL_RETRIED), "");
+	/* Later evictions would explain the absence of their results. */
+	submit(12, FAILS);
+	story_run_ms(story, 10 * MINUTE_MS);
+	ck_assert(!exists(node_label(&runs[6], LABEL_DISMISSED)) && !exists(node_label(&runs[7], LABEL_RETRIED)));
+	ck_assert_str_eq(open_rows(8), "xxxxxx--");
+
+	const struct node key = eviction_dismissal_node(&runs[0]);
+
+	make_node(node_of_hash(NODE_KEY_DIR, "default", key.hash), "");
+	make_node(key, "");
+	story_run_ms(story, 3 * MINUTE_MS);
+	ck_assert_str_eq(open_rows(8), "-xxxxx--");
+	story_run_ms(story, 120 * MINUTE_MS);
+	ck_assert_str_eq(open_rows(8), "-xxxxx--");
+	story_run_ms(story, 60 * MINUTE_MS);
+	ck_assert_str_eq(open_rows(8), "--------");
+	person_end_schedules(cluster);
+	story_run_ms(story, 10000);
+	story_end(story);
+}
+END_TEST
+
+/* The leader learns of the dismissal only from the label, which it must not delete before it has written the table. */
+START_TEST(label_is_kept_until_the_table_has_it)
+{
+	story_conf(&conf);
+	conf.segment_size = 2;
+	begin();
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 3600s\",\"task\":{\"argv\":[\"true\"]," FAILS "}}");
+	while (table().run_count == 0 || table().live_count > 0)
+		story_run_ms(story, 5000);
+	struct task_id run;
+
+	ck_assert(id_parse(table().runs[0].id, &run));
+	const struct node label = node_label(&run, _i ? LABEL_RETRIED : LABEL_DISMISSED);
+
+	submit(4, NULL);
+	story_run_ms(story, 5 * MINUTE_MS);
+	make_node(label, "");
+	while (!exists(label))
+		story_run_ms(story, 1);
+	for (int i = 0; i < 6000 && exists(label); i++)
+		story_run_ms(story, 10);
+	ck_assert(!exists(label));
+	ck_assert_str_eq(open_rows(1), "-");
+	person_end_schedules(cluster);
+	story_run_ms(story, 10000);
+	story_end(story);
+}
+END_TEST
+
 Suite *story_retention(void);
 
 Suite *
@@ -241,6 +339,8 @@ story_retention(void)
 	tcase_add_test(tcase, members_follow_the_label_of_their_job);
 	tcase_add_test(tcase, rejected_inbox_entries_are_bounded);
 	tcase_add_test(tcase, result_is_kept_until_the_table_has_its_outcome);
+	tcase_add_test(tcase, evicted_run_stays_an_open_failure);
+	tcase_add_loop_test(tcase, label_is_kept_until_the_table_has_it, 0, 2);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

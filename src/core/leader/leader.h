@@ -258,6 +258,11 @@ int schedule_count_open_failures(const struct queue *queue, const char *name);
 int schedule_count_gaps(const struct queue *queue, const char *name);
 /* Returns whether a table may still need a result of this segment, which retention must then keep. */
 bool schedule_needs_results(const struct queue *queue, uint32_t seg);
+/*
+ * Returns whether a listing of done/<seg> has a label without a result that a table has yet to record, and lets the
+ * table do so. Without the label, a failure that was dismissed or retried would look like an evicted one.
+ */
+bool schedule_needs_labels(struct dispatcher *d, const struct zk_reply *listing);
 /* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */
 uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
 /* Adds the problems of the queue's schedules, as far as they show without results. */

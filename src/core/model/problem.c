@@ -90,6 +90,19 @@ problem_detail(struct arena *arena, const struct problem *problem)
 
 /* ---- schedules ---- */
 
+static void
+note_eviction(struct arena *arena, struct problem *problem, const struct schedule_facts *schedule)
+{
+	if (!schedule->evicted)
+		return;
+	problem->evicted = true;
+	problem->repeat_ms = schedule->is_stored_job ? 0 : schedule->scheduled_ms;
+	problem->effect = join_clauses(arena, problem->effect,
+	    arena_printf(arena,
+		"its result has left ZooKeeper, so use 'zkq cron run' to repeat it, or 'zkq dismiss %s'",
+		task_id_format(arena, &problem->id)));
+}
+
 struct problem *
 problem_check_schedule(struct problem_list *list, const struct schedule_facts *schedule)
 {
@@ -117,6 +130,7 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 		if (problem.code == PROBLEM_ALWAYS_FAILS)
 			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
 		problem.effect = join_clauses(list->arena, problem.effect, schedule->times);
+		note_eviction(list->arena, &problem, schedule);
 	} else if (schedule->state == SCHEDULE_HAS_MISSED && !schedule->has_live_run) {
 		problem.code = PROBLEM_SCHEDULE_MISSED;
 		problem.effect = join_clauses(list->arena, schedule->cause ? NULL : "its start deadline had passed",

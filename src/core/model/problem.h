@@ -95,6 +95,8 @@ struct problem {
 	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
 	bool whole_schedule;      /* each open failure of the schedule needs a retry of its own */
 	bool of_stored_job;       /* they are runs of a stored job, so a user has to decide about each */
+	bool evicted;             /* id is a run of a schedule whose result has left ZooKeeper */
+	int64_t repeat_ms;        /* with evicted: the scheduled time to run again; 0 = it has none */
 	int64_t newest_ms;        /* when the last of them ended */
 	int64_t retried;          /* the tasks that already have a retry */
 	bool invalid, input_lost; /* see failure_facts */
@@ -139,6 +141,8 @@ struct schedule_facts {
 	bool is_stored_job;
 	bool separate; /* one of them has a date or a variant, so that no regular run ends its failure */
 	struct task_id failed_run;
+	bool evicted;         /* the result of failed_run has left ZooKeeper */
+	int64_t scheduled_ms; /* the time of failed_run; 0 = it is a manual run */
 	bool has_live_run;
 	bool overdue;     /* by overdue_deadline_ms() */
 	const char *wait; /* if it is overdue: the result of followed_describe_wait() */
