@@ -163,6 +163,7 @@ uint64_t dropped_bytes;
 bool kept_as_is;
 const char *skipped_for;
 int64_t unreached_start_ms;
+bool has_real_times;
 const char *kept_task, *end_reason; /* that results carry which did not end well; NULL = none */
 
 const char *
@@ -194,8 +195,8 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 			.tail_len = strlen(out),
 			.stdout_bytes = strlen(out) + more_bytes + more_out,
 			.stderr_bytes = more_bytes,
-			.started_wall_ms = 1,
-			.ended_wall_ms = 2,
+			.started_wall_ms = has_real_times ? (attempt ? link_wall_ms() : 0) : 1,
+			.ended_wall_ms = has_real_times ? link_wall_ms() : 2,
 			.dropped_bytes = dropped_bytes,
 			.log_complete = !dropped_bytes } } };
 

@@ -75,7 +75,8 @@ extern bool worker_drains, worker_renders;
 extern uint64_t more_bytes, more_out, dropped_bytes;
 extern const char *kept_task, *end_reason, *skipped_for;
 extern int64_t unreached_start_ms;
-extern bool kept_as_is; /* finish() does not sign kept_task */
+extern bool has_real_times; /* finish() ends the task now, and it has started only if it has an attempt */
+extern bool kept_as_is;     /* finish() does not sign kept_task */
 
 /* Creates a znode. format and the arguments after data give its path. */
 void make(const char *format, const char *data, ...) __attribute__((format(printf, 1, 3)));

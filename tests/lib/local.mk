@@ -10,6 +10,7 @@ LIBRARY_TESTS = \
 	%D%/test_cluster \
 	%D%/test_definition \
 	%D%/test_doctor \
+	%D%/test_evicted \
 	%D%/test_failures \
 	%D%/test_get \
 	%D%/test_job \
@@ -43,6 +44,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_definition_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_doctor_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_evicted_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_failures_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_job_SOURCES = %D%/test_job.c src/web/layout.c

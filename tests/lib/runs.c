@@ -283,6 +283,8 @@ write_result(const char *run, enum task_state state, bool has_started, uint32_t 
 		delete_node(node_job(NODE_JOB_DATA, "default", task.task.token));
 	}
 
+	if (!schedule)
+		return;
 	struct rec_cursor table = read_table(schedule);
 
 	run_table_end_try(&arena, &table, task.task.token, state, find_znode(result)->stat.ctime_ms,
@@ -306,6 +308,12 @@ void
 fail_job_from(const char *run, uint32_t first_failed)
 {
 	write_result(run, STATE_FAILED, true, first_failed);
+}
+
+void
+cancel_job_from(const char *job, uint32_t first_cancelled)
+{
+	write_result(job, STATE_CANCELLED, true, first_cancelled);
 }
 
 void

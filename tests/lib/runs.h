@@ -22,6 +22,8 @@ void end_run(const char *run, enum task_state state);
 void end_unstarted_run(const char *run, enum task_state state);
 /* Like end_run() for a job whose members succeed if their numbers are below first_failed, and fail otherwise. */
 void fail_job_from(const char *run, uint32_t first_failed);
+/* Likewise if the later members are cancelled. The job need not be a run. */
+void cancel_job_from(const char *job, uint32_t first_cancelled);
 /* Deletes the result of a run, as retention does. */
 void expire_result(const char *run);
 

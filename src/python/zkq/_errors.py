@@ -113,8 +113,8 @@ class RemoteError(Error):
 
 _CODES: dict[type[Error], str] = {
     ConfigError: "Config ForeignTree IO NoInput NoTree OtherFormat SaslRequired",
-    Conflict: "AlreadyRunning Blocked Busy Changed Contested Deleting Ended Exists InUse KeyReused NotDrained NotEnded "
-    "NotRunning NotWaiting Paused Stopping Superseded",
+    Conflict: "AlreadyRunning Blocked Busy Changed Contested Deleting Ended Exists Incomplete InUse KeyReused NotDrained "
+    "NotEnded NotRunning NotWaiting Paused Stopping Superseded",
     Invalid: "Ambiguous Invalid InvalidValue InvalidWorkers NoSuchDate Usage",
     NotAllowed: "Forbidden NotAllowed ReadOnly Unauthorized Untrusted",
     NotFound: "NoQueue NotFound",

@@ -50,7 +50,7 @@ const verbButton = (action, subject, line) =>
 	);
 
 /** The button of a step. A user who may not act gets only the command. */
-export function control({ command: argv, action, canDismiss = true }, subject) {
+export function control({ command: argv, action, canDismiss = true, evicted, id }, subject) {
 	if (!argv || (!action && REPEATS_PAGE.test(argv.join(' ')))) return null;
 	if (!action || !isAllowed(action)) return command({ command: argv });
 	return h(
@@ -60,6 +60,9 @@ export function control({ command: argv, action, canDismiss = true }, subject) {
 		action.method === 'task.retry' &&
 			canDismiss &&
 			verbButton({ ...action, method: 'task.dismiss' }, subject),
+		evicted &&
+			action.method !== 'task.dismiss' &&
+			verbButton({ method: 'task.dismiss', request: { ids: [id] } }, subject),
 	);
 }
 

@@ -14,10 +14,11 @@
 #include "codec/hash.h"
 #include "core/util/array.h"
 #include "lib/handle/method.h"
+#include "lib/reader/evicted.h"
 
 /* ---- tables ---- */
 
-/* The arg of a request has the index of its table in the upper half, and that of a row in the lower one. */
+/* The arg of a request is the index of its table. */
 struct update {
 	struct arena *arena;
 	struct rec_cursor *const *tables;
@@ -29,49 +30,24 @@ on_live_result(void *context, const struct zk_reply *reply)
 	const struct update *update = context;
 
 	if (has_record(reply))
-		run_table_end_try(update->arena, update->tables[reply->arg >> 32], reply->node.task.token,
+		run_table_end_try(update->arena, update->tables[reply->arg], reply->node.task.token,
 		    reply->record.result.outcome.state, reply->stat.ctime_ms,
 		    run_table_duration_ms(&reply->record.result), reply->record.result.date);
-}
-
-static void
-on_open_failure(void *context, const struct zk_reply *reply)
-{
-	const struct update *update = context;
-	struct rec_cursor *table = update->tables[reply->arg >> 32];
-	const bool is_dismissed = reply->node.kind == NODE_LABEL && reply->rc == RC_OK;
-	const bool is_result_gone = reply->node.kind != NODE_LABEL && reply->rc == RC_NONODE;
-
-	if (is_dismissed || is_result_gone)
-		run_table_dismiss(table, &table->runs[(uint32_t)reply->arg]);
 }
 
 int
 tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *const *tables, int count)
 {
 	struct update update = { arena, tables };
-	struct task_id id;
 
 	for (int i = 0; i < count; i++)
 		for (int j = 0; j < tables[i]->live_count; j++)
-			plan_get(&call->plan, 0, (uint64_t)i << 32, node_result(&tables[i]->live[j].id), REC_RESULT,
-			    false);
+			plan_get(&call->plan, 0, (uint64_t)i, node_result(&tables[i]->live[j].id), REC_RESULT, false);
 
 	const int error = call_read(call, on_live_result, &update);
 	if (error != ZKQ_OK)
 		return error;
-
-	for (int i = 0; i < count; i++)
-		for (int row = 0; row < tables[i]->run_count; row++) {
-			const struct rec_run *run = &tables[i]->runs[row];
-			const uint64_t arg = (uint64_t)i << 32 | (uint32_t)row;
-
-			if (!run->open || !run->id || !id_parse(run->id, &id))
-				continue;
-			plan_exists(&call->plan, 0, arg, node_label(&id, LABEL_DISMISSED), false);
-			plan_exists(&call->plan, 0, arg, node_result(&id), false);
-		}
-	return call_read(call, on_open_failure, &update);
+	return evicted_update_tables(call, tables, count);
 }
 
 int

@@ -1,19 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * dismiss.c: the method task.dismiss. A dismissal is a label beside the unchanged result, and needs no dispatcher.
+ * An evicted run of a schedule has no result, so an idempotency key takes the place of the label.
  */
 #include "config.h"
 
 #include "lib/methods/task/dismiss.h"
 
+#include <string.h>
+
 #include "lib/handle/method.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/evicted.h"
 #include "lib/reader/history.h"
 #include "lib/reader/select.h"
 
+#define TAG_KEY_DIR 1 /* the reply does not matter, because that for the key follows */
+
 struct dismissal {
 	struct zkq_call *call;
-	json_t *tasks;       /* for each selected failure, the id and the names that its item gets */
+	json_t *tasks;       /* for each selected failure: the members of its item, "schedule" and "evicted" */
 	json_t *jobs;        /* the objects of the selected jobs that have not succeeded */
 	struct job_info job; /* the one that is being handled */
 };
@@ -97,7 +103,8 @@ keep_failure(void *context, json_t *task)
 	const struct dismissal *dismissal = context;
 
 	if (has_failed(task))
-		add_value(dismissal->tasks, copy_members(json_object(), task, "id job_id member member_name"));
+		add_value(dismissal->tasks,
+		    copy_members(json_object(), task, "id job_id member member_name schedule evicted"));
 	if (json_object_get(task, "job") && !has_string(task, "state", "done"))
 		json_array_append(dismissal->jobs, task);
 	else if (!has_failed(task))
@@ -174,12 +181,31 @@ dismiss_result(struct zkq_call *call, const struct task_id *id)
 	return call_read(call, on_single_dismissal, &labelling);
 }
 
+/* The transaction "dismiss-run". */
+static void
+plan_key(struct plan *plan, const struct task_id *id, uint64_t arg)
+{
+	const struct node node = eviction_dismissal_node(id);
+	struct record record = { .kind = REC_KEY,
+		.key = { .seg = id->seg, .key = eviction_dismissal_key(&plan->arena, id) } };
+
+	memcpy(record.key.token, id->token, sizeof record.key.token);
+	add_create(plan, plan_multi(plan, "create-parent", TAG_KEY_DIR, arg),
+	    node_of_hash(NODE_KEY_DIR, id->queue, node.hash), 0, NULL);
+	add_create(plan, plan_multi(plan, "dismiss-run", 0, arg), node, 0, &record);
+}
+
 static void
 plan_dismissal(const struct dismissal *dismissal, size_t index)
 {
+	const json_t *task = json_array_get(dismissal->tasks, index);
 	struct task_id id;
 
-	if (id_parse(get_string(json_array_get(dismissal->tasks, index), "id"), &id))
+	if (!id_parse(get_string(task, "id"), &id))
+		return;
+	if (get_bool(task, "evicted"))
+		plan_key(&dismissal->call->plan, &id, index);
+	else
 		plan_label(&dismissal->call->plan, &id, index);
 }
 
@@ -189,10 +215,16 @@ on_dismissal(void *context, const struct zk_reply *reply)
 	const struct dismissal *dismissal = context;
 	json_t *task = json_array_get(dismissal->tasks, reply->arg);
 	const char *id = get_string(task, "id");
-	/* A result that retention has just removed is no longer a problem either. */
-	const bool dismissed = reply->rc == RC_OK || reply->rc == RC_NODEEXISTS || reply->rc == RC_NONODE;
+	/* A result that retention has just removed is no longer a problem, unless it is the run of a schedule. */
+	const bool is_removed = reply->rc == RC_NONODE && !get_bool(task, "evicted");
+	const bool needs_key = is_removed && get_string(task, "schedule");
+	const bool dismissed = reply->rc == RC_OK || reply->rc == RC_NODEEXISTS || is_removed;
 
-	if (reply->rc == RC_UNKNOWN) {
+	if (reply->tag == TAG_KEY_DIR)
+		return;
+	if (needs_key)
+		put_bool(task, "evicted", true);
+	if (needs_key || reply->rc == RC_UNKNOWN) {
 		plan_dismissal(dismissal, reply->arg);
 		return;
 	}
@@ -203,7 +235,7 @@ on_dismissal(void *context, const struct zk_reply *reply)
 	else
 		item = error_item(dismissal->call->handle, id, error_of_rc(reply->rc), NULL);
 
-	json_object_update(item, task);
+	copy_members(item, task, "id job_id member member_name");
 	put_bool(item, "requested", dismissed);
 	put_bool(item, "dismissed", dismissed);
 	call_emit(dismissal->call, item);
@@ -219,7 +251,7 @@ dismiss_tasks(struct zkq_call *call, const json_t *request)
 	int error = select_check(call, &filter);
 
 	if (error == ZKQ_OK)
-		error = select_objects(call, &filter, true, keep_failure, &dismissal);
+		error = evicted_select(call, &filter, keep_failure, &dismissal);
 
 	EACH_ITEM (job, jobs)
 		if (error == ZKQ_OK)

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include "lib/reader/evicted.h"
 #include "lib/reader/get.h"
 #include "lib/reader/history.h"
 #include "lib/reader/members.h"
@@ -81,6 +82,9 @@ run_select(struct zkq_call *call, const json_t *request)
 {
 	const struct filter filter = filter_parse(request, filter_scope(request, SELECT_LIVE));
 
+	/* With this scope, the method is the preview of task.dismiss. */
+	if (has_string(request, "scope", "failed"))
+		return evicted_select(call, &filter, emit_task, call);
 	return select_objects(call, &filter, true, emit_task, call);
 }
 

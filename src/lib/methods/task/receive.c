@@ -260,7 +260,8 @@ select_sources(struct check *check, const char *id, const char *numbers)
 	check->may_return = false;
 	if (error != ZKQ_OK)
 		return error;
-	return history_explain_failure(check->sources.call, sources_add(&check->sources, id, numbers), "receive", id);
+	return history_explain_failure(check->sources.call, sources_add(&check->sources, id, numbers), "receive", id,
+	    id);
 }
 
 /* The worker takes the index of a receiver for the number of its source, which holds only in a plain array. */
@@ -279,7 +280,7 @@ check_array(struct zkq_call *call, const char *id)
 		    "receive_each: %s: expected a whole array, not a pipeline or members of a job; use receive, "
 		    "or make this task a stage of that pipeline",
 		    id);
-	return history_explain_failure(call, error, "receive_each", id);
+	return history_explain_failure(call, error, "receive_each", id, id);
 }
 
 static int
@@ -290,7 +291,8 @@ read_ended_sources(struct check *check, const char *id)
 
 	if (error != ZKQ_ENOENT)
 		return error;
-	return history_explain_failure(call, error, "receive", task_id_format(&call->arena, &check->sources.missing));
+	return history_explain_failure(call, error, "receive", id,
+	    task_id_format(&call->arena, &check->sources.missing));
 }
 
 /* A source that has failed is no error: the receiver is skipped, as for "after", and can be retried with it. */
@@ -460,7 +462,8 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 
 	json_object_set(call->error, "from", lost);
 	return call_fail(call, ZKQ_EINVAL,
-	    "it needs files of stage %s that are lost or have expired; to produce them again, add%s",
+	    "it needs files of stage %s that are lost, or whose results have left ZooKeeper; to produce them "
+	    "again, add%s",
 	    json_string_value(json_array_get(lost, 0)), options);
 }
 
