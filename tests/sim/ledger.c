@@ -47,20 +47,20 @@ struct ledger {
 	int failover_count;
 };
 
-static int64_t
-measure_znode(const struct znode *znode)
+int64_t
+ledger_measure_znode(const struct znode *znode)
 {
 	int64_t bytes = ZNODE_BYTES + (znode->blob ? (int64_t)znode->blob->len : 0);
 
 	for (const struct znode *child = znode->children; child; child = child->next)
-		bytes += measure_znode(child);
+		bytes += ledger_measure_znode(child);
 	return bytes;
 }
 
 int64_t
 ledger_measure_tree(const struct cluster *cluster)
 {
-	return measure_znode(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT));
+	return ledger_measure_znode(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT));
 }
 
 static struct entry *

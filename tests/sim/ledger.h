@@ -28,3 +28,5 @@ void ledger_check(struct ledger *ledger);
 uint64_t ledger_count_writes(const struct ledger *ledger);
 /* Returns the server memory of the whole tree. */
 int64_t ledger_measure_tree(const struct cluster *cluster);
+/* The same for a znode and all below it. */
+int64_t ledger_measure_znode(const struct znode *znode);

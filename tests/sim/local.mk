@@ -84,7 +84,9 @@ TESTS += %D%/test_ensemble %D%/test_stories
 endif
 %C%_test_stories_SOURCES = \
 	%D%/ledger.c %D%/ledger.h \
+	%D%/removals.c %D%/removals.h \
 	%D%/starvation.c %D%/starvation.h \
+	%D%/store.c %D%/store.h \
 	%D%/story.c %D%/story.h \
 	%D%/story_activity.c \
 	%D%/story_after.c \
@@ -103,6 +105,7 @@ endif
 	%D%/story_move.c \
 	%D%/story_others.c \
 	%D%/story_pause.c \
+	%D%/story_peak.c \
 	%D%/story_pinned.c \
 	%D%/story_preempt.c \
 	%D%/story_priority.c \
@@ -116,6 +119,8 @@ endif
 	%D%/story_schedule.c \
 	%D%/story_service.c \
 	%D%/story_share.c \
+	%D%/story_spill.c \
+	%D%/story_stuck.c \
 	%D%/story_submit.c \
 	%D%/story_truth.c \
 	%D%/story_update.c \

@@ -256,11 +256,11 @@ person_stamp(struct cluster *cluster, const char *queue, uint32_t seg)
 }
 
 void
-person_schedule(struct cluster *cluster, const char *name, const char *json)
+person_schedule_in(struct cluster *cluster, const char *queue, const char *name, const char *json)
 {
-	const char *folder = SIM_ROOT "/queues/default/schedules";
-	char path[PATH_BUFFER];
+	char folder[sizeof SIM_ROOT "/queues//schedules" + QUEUE_NAME_MAX], path[PATH_BUFFER];
 
+	snprintf(folder, sizeof folder, SIM_ROOT "/queues/%s/schedules", queue);
 	snprintf(path, sizeof path, "%s/%s", folder, name);
 	const struct znode *there = tree_find(ensemble_tree(cluster->ensemble), path);
 	if (!there && strstr(json, "\"removed\":true"))
@@ -274,6 +274,12 @@ person_schedule(struct cluster *cluster, const char *name, const char *json)
 		{ .kind = OP_SET, .path = folder, .version = ANY_VERSION },
 	};
 	person_send(cluster, ops, 2);
+}
+
+void
+person_schedule(struct cluster *cluster, const char *name, const char *json)
+{
+	person_schedule_in(cluster, "default", name, json);
 }
 
 int

@@ -26,7 +26,7 @@ enum step {
 struct user_request {
 	struct user_request *next;
 	struct task_id id; /* the queue, the segment, and the name of the request */
-	const char *tokens[REQUEST_TASKS_MAX];
+	const char **tokens;
 	int count;
 	struct rec_request wanted;
 	enum step step;
@@ -278,6 +278,7 @@ requester_start(struct requester *requester, const struct task_id *ids, int coun
 	struct user_request *request = arena_alloc(&requester->arena, sizeof *request);
 
 	*request = (struct user_request){ .id = *ids,
+		.tokens = arena_alloc(&requester->arena, (size_t)count * sizeof *request->tokens),
 		.count = count,
 		.step = wanted ? STEP_FIND : STEP_DISMISS,
 		.due_ms = actor_now_ms(requester->actor),

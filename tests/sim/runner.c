@@ -618,6 +618,10 @@ plan_outcome(struct outcome *outcome, const char *ends, uint32_t run)
 						       : STATE_FAILED;
 	if (*ends == 'u')
 		fail_saving(outcome);
+	if (ends[*ends == 'l'] == 'f') {
+		outcome->files_bytes = 1000;
+		memset(outcome->files_sha256, 'f', sizeof outcome->files_sha256 - 1);
+	}
 	if (*ends == 'm' || *ends == 'l') {
 		static char result[4000];
 

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/json.h"
+#include "codec/path.h"
 #include "tests/unit/support.h"
 
 #define PATIENCE_US (10 * MINUTE_US)
@@ -288,4 +290,84 @@ const char *
 story_line(const struct story *story, int index)
 {
 	return index < story->count ? story->lines[index] : "";
+}
+
+const struct znode *
+story_find_znode(const struct cluster *cluster, struct node node)
+{
+	char path[PATH_BUFFER];
+
+	path_write(SIM_ROOT, &node, false, path, sizeof path);
+	return tree_find(ensemble_tree(cluster->ensemble), path);
+}
+
+struct record
+story_decode(const struct znode *znode, enum record_kind kind, struct arena *arena)
+{
+	const struct blob *blob = znode ? znode->blob : NULL;
+	struct record record;
+	const char *why;
+
+	if (!blob || blob->len == 0 || !record_decode(arena, kind, blob->data, blob->len, &record, &why))
+		memset(&record, 0, sizeof record);
+	return record;
+}
+
+struct rec_queue
+story_read_settings(const struct cluster *cluster, const char *queue, struct arena *arena)
+{
+	return story_decode(story_find_znode(cluster, node_of_queue(NODE_QUEUE, queue)), REC_QUEUE, arena).queue;
+}
+
+struct rec_cursor
+story_read_cursor(const struct cluster *cluster, const char *queue, const char *schedule, struct arena *arena)
+{
+	char path[PATH_BUFFER];
+
+	snprintf(path, sizeof path, SIM_ROOT "/queues/%s/cursors/%s", queue, schedule);
+	return story_decode(tree_find(ensemble_tree(cluster->ensemble), path), REC_CURSOR, arena).cursor;
+}
+
+bool
+story_is_throttled(const struct cluster *cluster, const char *queue)
+{
+	struct arena arena = { 0 };
+	const struct rec_budget budget =
+	    story_decode(story_find_znode(cluster, node_plain(NODE_QUEUES)), REC_BUDGET, &arena).budget;
+	bool is_throttled = false;
+
+	for (int i = 0; i < budget.usage_count; i++)
+		is_throttled |= budget.usage[i].throttled && strcmp(budget.usage[i].queue, queue) == 0;
+	arena_free(&arena);
+	return is_throttled;
+}
+
+bool
+story_has_ended(const struct cluster *cluster, uint64_t serial)
+{
+	char text[64];
+	struct task_id id;
+
+	if (!invariant_accepted(cluster->invariant, serial, text) || !id_parse(text, &id))
+		return false;
+	return invariant_has_result(cluster->invariant, id.queue, id.seg, id.token) ||
+	    invariant_removed(cluster->invariant, id.queue, id.seg, id.token);
+}
+
+void
+story_replace_leader(struct story *story)
+{
+	struct actor *leader = cluster_leader(story->cluster);
+
+	if (!leader)
+		return;
+	actor_kill(leader);
+	actor_start(leader);
+}
+
+void
+story_set_distance(struct story *story, int64_t distance_us)
+{
+	for (int i = 0; i < story->cluster->conf.dispatchers; i++)
+		client_set_distance(actor_client(story->cluster->actors[i]), distance_us);
 }

@@ -57,4 +57,22 @@ int story_count(struct story *story, const char *line);
 int story_lines(const struct story *story);
 const char *story_line(const struct story *story, int index);
 
+/* ---- for scenarios that inspect the newest tree ---- */
+
+/* Returns NULL if the znode does not exist. */
+const struct znode *story_find_znode(const struct cluster *cluster, struct node node);
+/* Returns the data of the znode, in the arena. The record is zero if the znode is NULL, empty or invalid. */
+struct record story_decode(const struct znode *znode, enum record_kind kind, struct arena *arena);
+struct rec_queue story_read_settings(const struct cluster *cluster, const char *queue, struct arena *arena);
+struct rec_cursor story_read_cursor(const struct cluster *cluster, const char *queue, const char *schedule,
+    struct arena *arena);
+/* Returns whether the published budget shows the queue as throttled. */
+bool story_is_throttled(const struct cluster *cluster, const char *queue);
+/* Returns whether the task with this serial number has been accepted and has had a result, or has lost its queue. */
+bool story_has_ended(const struct cluster *cluster, uint64_t serial);
+/* Kills and restarts the leader, if there is one. */
+void story_replace_leader(struct story *story);
+/* Sets the network delay of all dispatchers, until they are restarted. */
+void story_set_distance(struct story *story, int64_t distance_us);
+
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's side of "The history of results" in PROTOCOL.md. The store is imitated: it only publishes its mark, some
- * time after each request. Every removal of a result is checked against the invariants A1 and A4.
+ * The leader's side of "The history of results" in PROTOCOL.md. Every removal of a result is checked against the
+ * invariants A1 and A4, and against removals.h.
  */
 #include "story.h"
 
@@ -15,6 +15,7 @@
 #include "core/model/horizon.h"
 #include "core/model/problem.h"
 #include "ledger.h"
+#include "removals.h"
 #include "tests/unit/support.h"
 #include "truth.h"
 
@@ -33,15 +34,8 @@
 static struct story *story;
 static struct cluster *cluster;
 static struct actor *user;
-
-static struct {
-	bool is_up;
-	int64_t delay_ms;          /* that a pass takes */
-	int64_t pass_end_ms;       /* 0 = it is idle */
-	struct znode_stat request; /* of done, when the pass began */
-	int64_t mark;              /* each result up to here has a record */
-	int passes;
-} store;
+static struct store *store;
+static struct removals *removals;
 
 /* What has been observed since begin(). */
 static struct {
@@ -138,7 +132,7 @@ on_txn(void *context, const struct txn *txn)
 		seen.removed++;
 		if (find_creation_ms(change->czxid) > horizon_ms)
 			invariant_break(cluster->invariant, "A4: %s is newer than the horizon", change->path);
-		if (change->czxid <= store.mark)
+		if (change->czxid <= store_recorded_zxid(store, "default"))
 			continue;
 		seen.unrecorded++;
 		if (seen.needs_note && !is_noted(find_creation_ms(change->czxid)))
@@ -148,43 +142,9 @@ on_txn(void *context, const struct txn *txn)
 }
 
 static void
-publish_mark(int64_t zxid, int64_t done_czxid, int64_t at_ms)
-{
-	struct arena arena = { 0 };
-	const struct record record = { .kind = REC_STORE,
-		.store = { .archived_to = "backend", .mark = { zxid, done_czxid, at_ms } } };
-	size_t len;
-
-	person_write(cluster, QUEUE "/storekeys", record_encode(&arena, &record, &len));
-	arena_free(&arena);
-}
-
-static void
-run_store(void)
-{
-	const int64_t now_ms = ensemble_time_ms(cluster->ensemble);
-	const struct znode_stat done = find(QUEUE "/done")->stat;
-
-	if (!store.is_up) {
-		store.pass_end_ms = 0;
-	} else if (store.pass_end_ms == 0 && done.mzxid != store.mark) {
-		store.request = done;
-		store.pass_end_ms = now_ms + store.delay_ms;
-	} else if (store.pass_end_ms != 0 && now_ms >= store.pass_end_ms) {
-		store.mark = store.request.mzxid;
-		store.pass_end_ms = 0;
-		store.passes++;
-		publish_mark(store.mark, store.request.czxid, store.request.mtime_ms);
-	}
-}
-
-static void
 run_ms(int64_t ms)
 {
-	for (int64_t passed_ms = 0; passed_ms < ms; passed_ms += TICK_MS) {
-		story_run_ms(story, TICK_MS);
-		run_store();
-	}
+	story_run_ms(story, ms);
 	story_forget(story);
 }
 
@@ -212,9 +172,10 @@ begin(int run, bool has_store, const char *settings)
 	cluster = story_cluster(story);
 	user = story_actor(story, "s1");
 	memset(&seen, 0, sizeof seen);
-	memset(&store, 0, sizeof store);
-	store.is_up = has_store;
+	store = store_new(cluster);
+	store_set_state(store, has_store ? STORE_RUNNING : STORE_STOPPED);
 	cluster->on_txn = on_txn;
+	removals = removals_new(cluster, store);
 	configure(settings);
 	seen.needs_note = strstr(settings, HISTORY) != NULL;
 }
@@ -222,6 +183,8 @@ begin(int run, bool has_store, const char *settings)
 static void
 end(void)
 {
+	removals_free(removals);
+	store_free(store);
 	cluster->on_txn = NULL;
 	story_leave(story);
 }
@@ -278,15 +241,16 @@ flood(int seconds, bool keeps_segments)
 	}
 }
 
+/* Cancels 100 tasks a second before they start, so that their results are expendable. */
 static void
-restart_leader(void)
+cancel_tasks(int seconds)
 {
-	struct actor *leader = cluster_leader(cluster);
+	for (int i = 0; i < seconds * 1000 / TICK_MS; i++) {
+		const uint64_t first = submit(SEGMENT_TASKS, true);
 
-	if (!leader)
-		return;
-	actor_kill(leader);
-	actor_start(leader);
+		run_ms(TICK_MS);
+		user_cancel_many(user, first, SEGMENT_TASKS);
+	}
 }
 
 static void
@@ -302,7 +266,7 @@ check_queue_runs(void)
 START_TEST(flood_waits_for_a_slow_store)
 {
 	begin(_i, true, HISTORY);
-	store.delay_ms = 12000; /* the flood fills the budget in 11 seconds */
+	store_set_delay(store, 12000); /* the flood fills the budget in 11 seconds */
 	flood(40, _i % 2);
 	ck_assert_int_gt(seen.removed, 0);
 	ck_assert_int_gt(seen.paused_seconds, 0);
@@ -316,28 +280,46 @@ START_TEST(flood_waits_for_a_slow_store)
 }
 END_TEST
 
-START_TEST(flood_pauses_once_for_a_stopped_store)
+START_TEST(flood_pauses_once_for_a_hung_store)
 {
-	begin(_i, true, HISTORY ",\"notify\":[\"mailto:a\"]");
-	store.is_up = false;
-	flood(STORE_WAIT_SECONDS, _i % 2);
-	ck_assert_int_eq(seen.removed, 0);
-	ck_assert(!has_problem());
-	flood(2 * STORE_WAIT_SECONDS, _i % 2);
+	begin(_i, true, HISTORY);
+	store_set_state(store, STORE_HUNG);
+	flood(3 * STORE_WAIT_SECONDS, _i % 2);
 	ck_assert_int_gt(seen.paused_seconds, 0);
 	ck_assert_int_le(seen.paused_seconds, STORE_WAIT_SECONDS + 1);
 	ck_assert_int_le(seen.peak_percent, PEAK_MAX_PERCENT);
+	ck_assert_int_eq(seen.removed, 0);
+	store_set_state(store, STORE_RUNNING);
+	run_ms(MINUTE_MS);
+	check_queue_runs();
+	ck_assert_int_eq(seen.unrecorded, 0);
+	ck_assert_int_eq(read_note().count, 0);
+	ck_assert(!has_problem());
+	end();
+}
+END_TEST
+
+/* The store is stopped in the first run, and hangs in the second. */
+START_TEST(expendable_results_leave_a_reported_gap)
+{
+	begin(_i, true, HISTORY ",\"notify\":[\"mailto:a\"]");
+	store_set_state(store, _i % 2 ? STORE_HUNG : STORE_STOPPED);
+	cancel_tasks(10);
+	ck_assert_int_eq(seen.removed, 0);
+	ck_assert(!has_problem());
+	cancel_tasks(2 * STORE_WAIT_SECONDS);
+	ck_assert_int_le(removals_count(removals).peak_percent, PEAK_MAX_PERCENT);
 	ck_assert_int_gt(seen.unrecorded, 0);
 	ck_assert(has_problem());
 	ck_assert_int_eq(read_note().count, 1);
 	ck_assert(read_note().list[0].lost);
 
 	/* The loss ends with the store's return, and its note outlasts the leader. */
-	store.is_up = true;
+	store_set_state(store, STORE_RUNNING);
 	run_ms(5000);
 	const int unrecorded = seen.unrecorded;
 
-	restart_leader();
+	story_replace_leader(story);
 	flood(15, false);
 	run_ms(MINUTE_MS);
 	ck_assert_int_eq(seen.unrecorded, unrecorded);
@@ -359,9 +341,10 @@ START_TEST(every_loss_is_noted_under_faults)
 	begin(_i, true, HISTORY);
 	ensemble_conf(cluster->ensemble)->lose_reply_ppm = 2000;
 	for (int round = 0; round < 3; round++) {
-		store.is_up = round == 1;
-		flood(store.is_up ? 5 : 30 + _i % 3, _i % 2);
-		restart_leader();
+		store_set_state(store, round == 1 ? STORE_RUNNING : STORE_STOPPED);
+		flood(2, _i % 2);
+		cancel_tasks(round == 1 ? 5 : 30 + _i % 3);
+		story_replace_leader(story);
 	}
 	ensemble_conf(cluster->ensemble)->lose_reply_ppm = 0;
 	run_ms(2 * MINUTE_MS);
@@ -375,21 +358,20 @@ END_TEST
 START_TEST(expired_results_wait_for_the_store)
 {
 	begin(_i, true, SHORT_KEEP "," HISTORY);
-	store.is_up = false;
+	store_set_state(store, STORE_STOPPED);
 	submit(2 * SEGMENT_TASKS, false);
 	run_ms(5000);
 	const struct znode_stat done = find(QUEUE "/done")->stat;
 
-	if (_i > 0)
-		store.mark = 0;
 	if (_i == 1)
-		publish_mark(seen.results[seen.result_count - 1].zxid, done.czxid + 1, 0);
+		store_publish_mark(store, "default",
+		    (struct archive_mark){ seen.results[seen.result_count - 1].zxid, done.czxid + 1, 0 });
 	else if (_i == 2)
-		publish_mark(INT64_MAX / 2, done.czxid, 0);
+		store_publish_mark(store, "default", (struct archive_mark){ INT64_MAX / 2, done.czxid, 0 });
 	run_ms(5 * MINUTE_MS);
 	ck_assert_int_eq(seen.removed, 0);
 	check_queue_runs();
-	store.is_up = true;
+	store_set_state(store, STORE_RUNNING);
 	run_ms(3 * MINUTE_MS);
 	ck_assert_int_eq(seen.removed, seen.result_count);
 	ck_assert_int_eq(seen.unrecorded, 0);
@@ -401,16 +383,16 @@ START_TEST(quiet_queue_has_one_pass_a_day)
 {
 	begin(0, true, HISTORY);
 	sim_day_ms = 10 * MINUTE_MS;
-	const int first = store.passes;
+	const int first = store_count_passes(store);
 
 	for (int minute = 0; minute < 20; minute++) {
 		submit(1, false);
 		run_ms(MINUTE_MS);
 	}
-	ck_assert_int_ge(store.passes - first, 1);
-	ck_assert_int_le(store.passes - first, 2);
+	ck_assert_int_ge(store_count_passes(store) - first, 1);
+	ck_assert_int_le(store_count_passes(store) - first, 2);
 	run_ms(sim_day_ms + MINUTE_MS);
-	ck_assert_int_ge(store.mark, seen.results[seen.result_count - 1].zxid);
+	ck_assert_int_ge(store_recorded_zxid(store, "default"), seen.results[seen.result_count - 1].zxid);
 
 	const int writes = seen.writes;
 
@@ -422,14 +404,13 @@ END_TEST
 
 START_TEST(results_last_no_longer_than_their_records_would)
 {
-	begin(0, true, SHORT_KEEP ",\"keep_history\":120");
-	sim_day_ms = 5 * MINUTE_MS;
+	begin(0, true, SHORT_KEEP ",\"keep_history\":420");
 	seen.needs_note = true;
-	store.is_up = false;
+	store_set_state(store, STORE_STOPPED);
 	submit(SEGMENT_TASKS, false);
 	run_ms(6 * MINUTE_MS);
 	ck_assert_int_eq(seen.removed, 0);
-	run_ms(6 * MINUTE_MS);
+	run_ms(2 * MINUTE_MS);
 	ck_assert_int_eq(seen.removed, SEGMENT_TASKS);
 	end();
 }
@@ -453,7 +434,7 @@ START_TEST(horizon_stays_behind_the_removals)
 			submit(1, true);
 		run_until_removed();
 		ck_assert_int_le(read_horizon(), find(QUEUE "/done")->stat.mtime_ms - MINUTE_MS);
-		restart_leader();
+		story_replace_leader(story);
 	}
 	end();
 }
@@ -466,7 +447,7 @@ START_TEST(horizon_starts_from_the_last_removal)
 	submit(SEGMENT_TASKS, false);
 	run_ms(MINUTE_MS / 2);
 	person_write(cluster, QUEUE "/done", "{\"v\":1,\"removed\":[]}");
-	restart_leader();
+	story_replace_leader(story);
 	run_ms(1000);
 	const int64_t written_ms = find(QUEUE "/done")->stat.mtime_ms;
 
@@ -497,7 +478,7 @@ START_TEST(periods_without_a_history_are_noted)
 	run_until_removed();
 	ck_assert_ptr_null(find(QUEUE "/cursors")->blob);
 
-	store.is_up = true;
+	store_set_state(store, STORE_RUNNING);
 	configure(SHORT_KEEP "," HISTORY);
 	seen.needs_note = true;
 	ck_assert(is_noted(seen.results[0].time_ms));
@@ -505,13 +486,13 @@ START_TEST(periods_without_a_history_are_noted)
 	const int64_t recorded_ms = seen.results[seen.result_count - 1].time_ms;
 
 	run_until_removed();
-	store.is_up = false;
+	store_set_state(store, STORE_STOPPED);
 	configure(settings[_i]);
-	restart_leader();
+	story_replace_leader(story);
 	run_until_removed();
 	ck_assert_int_eq(seen.unrecorded, 2 * SEGMENT_TASKS);
 
-	store.is_up = true;
+	store_set_state(store, STORE_RUNNING);
 	configure(SHORT_KEEP "," HISTORY);
 	run_until_removed();
 	ck_assert_int_eq(seen.unrecorded, 2 * SEGMENT_TASKS);
@@ -534,9 +515,9 @@ START_TEST(full_note_forgets_no_gap)
 		gaps[i] = (struct history_gap){ 1000 * (2 * i + 1), 1000 * (2 * i + 2), false };
 	person_write(cluster, QUEUE "/cursors", record_encode(&arena, &note, &len));
 	arena_free(&arena);
-	store.is_up = false;
+	store_set_state(store, STORE_STOPPED);
 	configure(SHORT_KEEP);
-	restart_leader();
+	story_replace_leader(story);
 	run_until_removed();
 	ck_assert_int_eq(read_note().count, HISTORY_GAPS_MAX);
 	for (int i = 0; i < HISTORY_GAPS_MAX; i++)
@@ -556,7 +537,8 @@ story_archive(void)
 
 	tcase_set_timeout(tcase, 120);
 	tcase_add_loop_test(tcase, flood_waits_for_a_slow_store, 0, runs);
-	tcase_add_loop_test(tcase, flood_pauses_once_for_a_stopped_store, 0, runs / 2);
+	tcase_add_loop_test(tcase, flood_pauses_once_for_a_hung_store, 0, runs / 2);
+	tcase_add_loop_test(tcase, expendable_results_leave_a_reported_gap, 0, runs);
 	tcase_add_loop_test(tcase, every_loss_is_noted_under_faults, 0, runs / 2);
 	tcase_add_loop_test(tcase, expired_results_wait_for_the_store, 0, 3);
 	tcase_add_test(tcase, quiet_queue_has_one_pass_a_day);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Random runs and scenarios of retention and the memory budget, which ledger.h checks. A day lasts ten minutes. With
- * ZKQ_TEST_ALL=1 there are more runs, and the first quiet one has days of 24 hours.
+ * Random runs and scenarios of retention and the memory budget, which ledger.h and removals.h check. A day lasts ten
+ * minutes, and a cluster with a small budget has a store. With ZKQ_TEST_ALL=1 there are more runs, and the first quiet
+ * one has days of 24 hours.
  */
 #include "story.h"
 
@@ -12,6 +13,7 @@
 #include "core/model/problem.h"
 #include "instants.h"
 #include "ledger.h"
+#include "removals.h"
 #include "tests/unit/support.h"
 
 #define SHORT_DAY_MS 600000
@@ -24,6 +26,8 @@ static struct story *story;
 static struct cluster *cluster;
 static struct actor *user;
 static struct ledger *ledger;
+static struct store *store;
+static struct removals *removals;
 static struct rng rng;
 static int keep_days, key_count;
 
@@ -60,6 +64,9 @@ begin(void)
 	cluster = story_cluster(story);
 	user = story_actor(story, "s1");
 	ledger = ledger_new(cluster, keep_days * conf.day_ms);
+	store = store_new(cluster);
+	store_set_state(store, conf.tree_bytes < TREE_BYTES ? STORE_RUNNING : STORE_STOPPED);
+	removals = removals_new(cluster, store);
 	snprintf(settings, sizeof settings, "{\"v\":1,\"retain_age\":%lld}",
 	    (long long)(keep_days * conf.day_ms / 1000));
 	person_configure(cluster, "default", settings);
@@ -69,6 +76,8 @@ static void
 end(void)
 {
 	ledger_check(ledger);
+	removals_free(removals);
+	store_free(store);
 	ledger_free(ledger);
 	story_leave(story);
 }
@@ -109,17 +118,6 @@ static long long
 choose_delay(void)
 {
 	return between(0, 2) == 0 ? 1 : between(1, 2 * keep_days * 24) * conf.day_ms / 24000;
-}
-
-static void
-replace_leader(void)
-{
-	struct actor *leader = cluster_leader(cluster);
-
-	if (!leader)
-		return;
-	actor_kill(leader);
-	actor_start(leader);
 }
 
 /* Submits a job whose last member starts after delay_s and exits with status. Members keep "ends" only in env. */
@@ -218,7 +216,7 @@ act(int count_max)
 	}
 	story_run_ms(story, between(0, 2000));
 	if (between(0, 5) == 0)
-		replace_leader();
+		story_replace_leader(story);
 }
 
 /* ---- random runs ---- */
@@ -309,7 +307,7 @@ START_TEST(ordinary_jobs_survive_their_neighbours)
 		}
 		story_run_ms(story, between(1000, SETTLE_MS));
 		if (between(0, 2) == 0)
-			replace_leader();
+			story_replace_leader(story);
 		pass_time(3 * SETTLE_MS);
 		pass_time(round_s * 1000);
 	}
@@ -329,7 +327,7 @@ START_TEST(idle_queue_writes_nothing)
 	pass_time(4 * SHORT_DAY_MS);
 	const uint64_t writes = ledger_count_writes(ledger);
 
-	replace_leader();
+	story_replace_leader(story);
 	pass_time(4 * SHORT_DAY_MS);
 	ck_assert_uint_eq(ledger_count_writes(ledger), writes);
 	end();
@@ -380,7 +378,7 @@ START_TEST(too_many_keys_refuse_only_new_keys)
 	while (strcmp(await_outcome(submit_with_key("", NULL)), "refused") != 0)
 		ck_assert_int_lt(key_count, SMALL_BUDGET / ZNODE_BYTES / 4);
 	ck_assert_int_gt(key_count, SMALL_BUDGET / ZNODE_BYTES / 10);
-	replace_leader();
+	story_replace_leader(story);
 	for (int i = 0; i < 30; i++)
 		ck_assert_str_eq(await_outcome(submit_with_key("", NULL)), "refused");
 	ck_assert_str_eq(await_outcome(user_submit_key(user, "first")), "done");
@@ -445,7 +443,7 @@ START_TEST(steady_random_keys_are_never_refused)
 	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
 	for (int minute = 0; minute < minutes; minute++) {
 		if (minute % 25 == 24)
-			replace_leader();
+			story_replace_leader(story);
 		const uint64_t first = submit_to("third", "", NULL);
 
 		for (int i = 0; i < 60000 / interval_ms; i++) {
@@ -577,7 +575,7 @@ START_TEST(invalid_settings_start_and_expire_nothing)
 	const uint64_t waiting = submit_to("default", NULL, NULL), cancelled = submit_to("default", NULL, NULL);
 
 	pass_time(SETTLE_MS);
-	replace_leader();
+	story_replace_leader(story);
 	pass_time(9 * SHORT_DAY_MS);
 	ck_assert(find_id(old, &id) && find_result(&id));
 	ck_assert(user_cancel(user, cancelled));
@@ -663,7 +661,7 @@ START_TEST(receivers_keep_only_their_sources)
 		submit_receiver(source, SHORT_DAY_MS / 1000);
 		pass_time(SETTLE_MS);
 	}
-	replace_leader();
+	story_replace_leader(story);
 	pass_time(SETTLE_MS);
 	for (int i = 0; i < 20; i++)
 		ck_assert(find_result(&sources[i]));

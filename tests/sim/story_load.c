@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "store.h"
 #include "story.h"
 
 #define WORKERS 20
@@ -150,6 +151,7 @@ START_TEST(queue_is_full_by_bytes)
 	conf.dispatchers = 2;
 	conf.tree_bytes = 100000; /* 200 tasks */
 	struct story *story = story_begin(&conf);
+	person_configure(story_cluster(story), "default", "{\"v\":1,\"keep_history\":0}");
 	story_run_ms(story, 5000);
 	person_pause(story_cluster(story), "{}");
 	ck_assert_str_eq(submitted(story, "s1", 100), "accepted");
@@ -176,6 +178,9 @@ START_TEST(failures_do_not_keep_a_queue_full)
 	conf.submitters = 2;
 	conf.tree_bytes = 60000;
 	struct story *story = story_begin(&conf);
+	struct store *store = store_new(story_cluster(story));
+
+	store_set_state(store, STORE_RUNNING);
 	for (int i = 0; i < 100; i++)
 		user_submit_fields(story_actor(story, "s1"), 1, false,
 		    "\"retries\":1,\"retry_delay\":0,\"ends\":\"2\"");
@@ -183,6 +188,7 @@ START_TEST(failures_do_not_keep_a_queue_full)
 	story_run_ms(story, 60000);
 	ck_assert_str_eq(submitted(story, "s2", 1), "done");
 	story_end(story);
+	store_free(store);
 }
 END_TEST
 

@@ -4,6 +4,7 @@
  * selects other seeds.
  */
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,6 +33,9 @@ Suite *story_retention(void);
 Suite *story_budget(void);
 Suite *story_archive(void);
 Suite *story_flood(void);
+Suite *story_peak(void);
+Suite *story_spill(void);
+Suite *story_stuck(void);
 Suite *story_restore(void);
 Suite *story_retry(void);
 Suite *story_service(void);
@@ -83,6 +87,9 @@ main(void)
 	srunner_add_suite(runner, story_budget());
 	srunner_add_suite(runner, story_flood());
 	srunner_add_suite(runner, story_archive());
+	srunner_add_suite(runner, story_peak());
+	srunner_add_suite(runner, story_spill());
+	srunner_add_suite(runner, story_stuck());
 	srunner_add_suite(runner, story_restore());
 	srunner_add_suite(runner, story_retry());
 	srunner_add_suite(runner, story_service());
@@ -91,6 +98,7 @@ main(void)
 	srunner_add_suite(runner, story_schedule());
 	srunner_add_suite(runner, story_following());
 	srunner_add_suite(runner, story_truth());
+	setvbuf(stdout, NULL, _IOLBF, 0); /* a failed check exits without writing the rest of a trace */
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);
 	int run = srunner_ntests_run(runner);
