@@ -166,6 +166,24 @@ START_TEST(members_follow_the_label_of_their_job)
 }
 END_TEST
 
+/* The tokens of tasks that were submitted together resemble those of members, which are not kept. */
+START_TEST(skipped_tasks_of_a_batch_are_kept_like_failures)
+{
+	char id[64], fields[100];
+
+	story_conf(&conf);
+	begin();
+	submit(1, FAILS ",\"start_in\":5");
+	ck_assert(invariant_accepted(cluster->invariant, 1, id));
+	snprintf(fields, sizeof fields, "\"after\":[\"%s\"]", id);
+	user_submit_fields(user, 2, true, fields);
+	submit(1, NULL);
+	story_run_ms(story, 15 * MINUTE_MS);
+	ck_assert_str_eq(results(4), "xxx-");
+	story_end(story);
+}
+END_TEST
+
 /* Rejected entries take no sequence numbers, so they do not fill the segment as tasks do. */
 START_TEST(rejected_inbox_entries_are_bounded)
 {
@@ -337,6 +355,7 @@ story_retention(void)
 	tcase_add_loop_test(tcase, failure_is_kept_until_it_is_closed_or_old, 0, 2);
 	tcase_add_loop_test(tcase, oldest_failures_go_beyond_the_bounds, 0, 2);
 	tcase_add_test(tcase, members_follow_the_label_of_their_job);
+	tcase_add_test(tcase, skipped_tasks_of_a_batch_are_kept_like_failures);
 	tcase_add_test(tcase, rejected_inbox_entries_are_bounded);
 	tcase_add_test(tcase, result_is_kept_until_the_table_has_its_outcome);
 	tcase_add_test(tcase, evicted_run_stays_an_open_failure);
