@@ -6,9 +6,11 @@
  * as the tasks of users. Only the table of its schedule shows that a task is a regular run.
  */
 #include "core/leader/leader.h"
+#include "core/tree/match.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/worker.h"
 
 #define POLL_INTERVAL_MS 200 /* the delay that a halt adds to the start of a regular run */
 
@@ -22,6 +24,16 @@ mark_regular_runs(void *context, const struct rec_cursor *table)
 
 		if (task)
 			task_mark_regular_run(task);
+	}
+}
+
+/* A worker may hold a thousand tasks for a failover, whose results would be stuck too. */
+static void
+recall_prefetched_tasks(struct tree *tree)
+{
+	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
+		match_inspect(tree, worker);
+		recall_surplus(worker);
 	}
 }
 
@@ -40,6 +52,9 @@ halt_run(struct dispatcher *d)
 		if (!queue->halt_changed)
 			continue;
 		task_apply_halt(d->tree, queue);
+		if (queue->halt != HALT_NONE && !state->was_halted)
+			recall_prefetched_tasks(d->tree);
+		state->was_halted = queue->halt != HALT_NONE;
 		plan_wake(d->plan, d->now_ms + 1); /* the rules for jobs and requests have already run in this step */
 	}
 }

@@ -9,6 +9,7 @@
 
 struct halt_queue {
 	int64_t poll_ms; /* when the tables of the schedules are next searched for new regular runs */
+	bool was_halted; /* when the phases of its tasks were last updated */
 };
 
 /* Must run before tasks are assigned. */
