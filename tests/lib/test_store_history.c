@@ -302,6 +302,25 @@ START_TEST(failure_to_note_the_setting_is_logged)
 END_TEST
 
 static void
+fail_next_operation(void)
+{
+	failing_operation = operations + 1;
+}
+
+/* The next regular cleanup would follow after hours. */
+START_TEST(failed_sweep_is_repeated_soon)
+{
+	put_object("out/0/aaaaaaaaaaaa/1/stdout", "", OLD_S);
+	put_object("in/00/0000000000000000000000000000000000000000000000000000000000000000", "", OLD_S);
+	act_before(_i ? "put" : "remove", _i ? "/unused/" : "/out/", fail_next_operation);
+	run_cleanups();
+	ck_assert_ptr_nonnull(strstr(warnings, "input/output error"));
+	ck_assert_str_eq(list_objects("out/"), "");
+	ck_assert_str_ne(list_objects("unused/"), "");
+}
+END_TEST
+
+static void
 restore_file(void)
 {
 	put_object(FILE_OF("3/2027-01-03.0"), "", OLD_S);
@@ -1603,6 +1622,7 @@ main(void)
 	tcase_add_test(tcase, foreign_objects_stay);
 	tcase_add_test(tcase, setting_must_have_applied_for_a_day);
 	tcase_add_test(tcase, failure_to_note_the_setting_is_logged);
+	tcase_add_loop_test(tcase, failed_sweep_is_repeated_soon, 0, 2);
 	tcase_add_test(tcase, file_that_is_restored_during_the_expiry_stays);
 	tcase_add_test(tcase, setting_0_deletes_everything);
 	tcase_add_loop_test(tcase, expiry_ends_at_the_first_failure, 1, 11);

@@ -71,6 +71,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.headers["x-amz-content-sha256"] != hashlib.sha256(body).hexdigest():
             return failure(400, "XAmzContentSHA256Mismatch")
         bucket.requests.append((method, name))
+        bucket.last_host = self.headers["Host"]
         if error := bucket.intercept(method, name, body):
             return failure(*error)
         with bucket.lock:
@@ -115,11 +116,12 @@ class Bucket(http.server.ThreadingHTTPServer):
 
     request_queue_size = 64  # each thread of the store has its own connection
     page_size = 2
+    last_host = None
 
-    def __init__(self, condition="honored", quota=float("inf")):
+    def __init__(self, condition="honored"):
         super().__init__(("127.0.0.1", 0), Handler)
         self.objects, self.requests, self.lock = {}, [], threading.RLock()
-        self.condition, self.quota, self.is_versioned, self.intercept = condition, quota, False, lambda *_: None
+        self.condition, self.quota, self.is_versioned, self.intercept = condition, float("inf"), False, lambda *_: None
         self.option = "--bucket=http://127.0.0.1:%d/bucket" % self.server_port
 
     def __enter__(self):

@@ -138,6 +138,15 @@ class StoreBucket(BucketCase):
             cluster.environment.update(imitatedbucket.VARIABLES, **variables)
             self.await_log(cluster.store("wrong", wait=False), text)
 
+    def test_host_is_signed_without_the_default_port(self):
+        cluster, bucket = self.start()
+        cluster.environment["http_proxy"] = "http://127.0.0.1:%d" % bucket.server_port
+        for host, sent in ("s3.invalid", ""), ("s3.invalid:80", ""), ("s3.invalid:443", ":443"):
+            self.store.terminate()
+            bucket.option = "--bucket=http://%s/bucket" % host
+            self.store = cluster.store(twin=False)
+            self.assertEqual(bucket.last_host, "s3.invalid" + sent)
+
     def test_probe_uses_every_operation(self):
         cluster, bucket = self.start()
         for failing, error, text in (
