@@ -7,6 +7,7 @@ EXTRA_DIST += \
 	%D%/README \
 	%D%/admin/__init__.py \
 	%D%/admin/test_config.py \
+	%D%/admin/test_evicted.py \
 	%D%/admin/test_export_and_fsck.py \
 	%D%/admin/test_formats.py \
 	%D%/admin/test_later_version.py \

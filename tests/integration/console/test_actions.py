@@ -7,7 +7,7 @@ import tarfile
 import unittest
 
 from console.pages import open_console
-from harness import browser, stories, teamcase
+from harness import browser, historyfiles, stories, teamcase
 from harness.browser import Browser, Keys
 from harness.democlusters import json_lines, start_web, zkq
 
@@ -103,6 +103,7 @@ class Actions(unittest.TestCase):
             self.check_cancel(cluster, page)
             self.check_selection(cluster, page)
             self.check_job(cluster, page)
+            self.check_evictions(cluster, page)
 
     def check_queue_choice(self, cluster, page):
         """An action covers only the chosen queues, and no task that has failed after its preview."""
@@ -130,6 +131,22 @@ class Actions(unittest.TestCase):
             [item["id"] for item in items(cluster, "retry", "--failed", "--dry-run") if not item.get("existed")],
             [theirs, last],
         )
+
+    def check_evictions(self, cluster, page):
+        """A retry of one task asks first if it may be incomplete, and an evicted run can be dismissed."""
+        failed = submit_and_wait(cluster, "--name=fetch", *FAIL)
+        historyfiles.evict(cluster, submit_and_wait(cluster, *FAIL), "evicted_skipped_ms")
+        page.visit("/task/" + failed, "fetch")
+        press(page, "Retry", "have left ZooKeeper")
+        confirm(page)
+        take_outcome(page, "have left ZooKeeper")
+
+        zkq(cluster, "cron", "set", "backup", RARELY, "--", "false")
+        run = cluster.zkq("cron", "run", "--wait", "--date=2024-02-29", "backup").stdout.strip()
+        historyfiles.evict_run(cluster, "backup", run)
+        page.visit("/schedules?name=backup&queue=default", "has left ZooKeeper")
+        act(page, "Dismiss", "backup")
+        page.wait(lambda: "has left ZooKeeper" not in page.text("main"), "the problem has ended")
 
     def check_cancel(self, cluster, page):
         (task,) = cluster.submit("--name=import", "-e", "REGION=north", "sleep", "1000")

@@ -55,6 +55,29 @@ def remove_results(cluster, only="", queue="default"):
                 cluster.client.delete("%s%s/%s" % (done, segment, name))
 
 
+def evict(cluster, task, field="evicted_ms"):
+    """Does what the leader does when it evicts the result of an open failure, or with another field a skipped one."""
+    path = cluster.result_path(task)
+    segment, token = path.rsplit("/", 1)
+    done = segment.rsplit("/", 1)[0]
+    notes = json.loads(cluster.client.get(done)[0] or '{"v":1,"horizon_ms":0}')
+    cluster.client.set(done, json.dumps(notes | {field: cluster.client.exists(path).ctime}).encode())
+    for name in sorted(cluster.children(segment)):
+        if name.startswith(token):
+            cluster.client.delete(segment + "/" + name)
+
+
+def evict_run(cluster, schedule, run):
+    """Like evict(), but first waits until the table of the schedule in the queue default has the failure."""
+
+    def is_open():
+        rows = cluster.record("%s/queues/default/cursors/%s" % (cluster.root, schedule)).get("last", [])
+        return any(row.get("id") == run and row.get("open") for row in rows)
+
+    cluster.wait(is_open, DEADLINE_S, "the failure is in the table")
+    evict(cluster, run)
+
+
 def record(cluster, queue="default"):
     """Returns the store's record of a queue."""
     return cluster.record("%s/queues/%s/storekeys" % (cluster.root, queue)) or {}
