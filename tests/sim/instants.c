@@ -282,7 +282,8 @@ instants_txn(struct invariant *invariant, const struct tree *tree, const char *r
 		}
 		/* A changed task is deleted and created in one transaction. A user's try waits for its turn. */
 		made |= change->kind == CHANGE_CREATE && change->blob && !strstr(change->path, "/hooks/") &&
-		    strstr(change->blob->data, "\"schedule\":\"") && !strstr(change->blob->data, "\"turn\":");
+		    !strstr(change->path, "/schedules/") && strstr(change->blob->data, "\"schedule\":\"") &&
+		    !strstr(change->blob->data, "\"turn\":");
 		settles |= change->kind == CHANGE_DELETE;
 	}
 	if (made && !settles)

@@ -245,7 +245,7 @@ check_peak(enum ending ending, bool has_store, int distance_ms)
 	end();
 }
 
-/* Each ending runs with a store and without one, at each distance. The default tests have only the first two cells. */
+/* Each ending runs with a store and without one, at each distance. The default tests have only the first cell. */
 START_TEST(peak_does_not_depend_on_the_distance)
 {
 	const enum ending ending = _i % ENDINGS;
@@ -339,7 +339,7 @@ story_peak(void)
 	const int flood_distances = getenv("ZKQ_STORY_FIGURES") ? 4 : test_all();
 
 	tcase_set_timeout(tcase, 300);
-	tcase_add_loop_test(tcase, peak_does_not_depend_on_the_distance, 0, test_all() ? 2 * ENDINGS * DISTANCES : 2);
+	tcase_add_loop_test(tcase, peak_does_not_depend_on_the_distance, 0, test_all() ? 2 * ENDINGS * DISTANCES : 1);
 	tcase_add_loop_test(tcase, mass_cancel_delays_no_other_work, 0, test_all() ? 2 : 1);
 	tcase_add_loop_test(tcase, near_leader_stops_a_fast_client, 0, 2 * FLOODS * flood_distances);
 	suite_add_tcase(suite, tcase);

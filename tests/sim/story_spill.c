@@ -56,7 +56,9 @@ static const struct {
 	{ FIRST, "files", "\"task\":{\"argv\":[\"true\"],\"ends\":\"f\"}", 5, true },
 	{ FIRST, "nightly", "\"task\":{\"argv\":[\"true\"]}", 100, false },
 	{ FIRST, "backup", "\"task\":{\"argv\":[\"false\"],\"ends\":\"2\"}", 150, false },
-	{ SECOND, "array", "\"job\":{\"stages\":[{\"numbers\":\"1-12\",\"task\":{\"argv\":[\"true\"]}}]}", 10, false },
+	{ SECOND, "array",
+	    "\"job\":{\"stages\":[{\"numbers\":\"1-12\",\"task\":{\"schedule\":\"array\",\"argv\":[\"true\"]}}]}", 10,
+	    false },
 	{ SECOND, "report", "\"task\":{\"argv\":[\"false\"],\"ends\":\"2\"}", 60, false },
 };
 
@@ -436,8 +438,10 @@ START_TEST(results_stay_for_their_time)
 {
 	begin(_i);
 	pass_time(between(0, 60000));
+	ensemble_conf(cluster->ensemble)->lose_reply_ppm = _i % 3 == 0 ? 2000 : 0;
 	for (int i = 0; i < ACTIONS; i++)
 		act();
+	ensemble_conf(cluster->ensemble)->lose_reply_ppm = 0;
 	cancel_backlog();
 	relieve();
 	if (getenv("ZKQ_STORY_FIGURES")) {
@@ -462,7 +466,7 @@ story_spill(void)
 	TCase *tcase = tcase_create("spill");
 	const char *seed = getenv("ZKQ_SPILL_SEED"), *runs = getenv("ZKQ_SPILL_RUNS");
 	const int first = seed ? atoi(seed) : 1;
-	int count = test_all() ? 40 : 3;
+	int count = test_all() ? 40 : 2;
 
 	if (seed)
 		count = runs ? atoi(runs) : 1;

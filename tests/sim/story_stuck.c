@@ -11,6 +11,7 @@
 #include "core/model/problem.h"
 #include "ledger.h"
 #include "removals.h"
+#include "tests/unit/support.h"
 
 #define BUDGET 1000000
 #define QUEUES 3
@@ -200,26 +201,33 @@ START_TEST(stuck_results_refuse_tasks_until_they_expire)
 }
 END_TEST
 
-/* The runs start a store, upgrade one, shorten --keep, and do so in a queue with a history whose store is down. */
+enum remedy {
+	START_STORE,
+	SHORTEN_HISTORY_QUEUE, /* shorten --keep of a queue with a history whose store is down */
+	UPGRADE_STORE,
+	SHORTEN_KEEP,
+};
+
 START_TEST(stalled_backlog_continues_after_a_remedy)
 {
-	const char *history = _i == 3 ? ",\"keep_history\":34560000" : "";
+	const bool gets_store = _i == START_STORE || _i == UPGRADE_STORE;
+	const char *history = _i == SHORTEN_HISTORY_QUEUE ? ",\"keep_history\":34560000" : "";
 
 	begin(_i);
 	person_configure(cluster, "default", arena_printf(&arena, "{\"v\":1%s}", history));
-	store_set_state(store, _i == 1 || _i == 3 ? STORE_OLD : STORE_STOPPED);
+	store_set_state(store, _i == UPGRADE_STORE || _i == SHORTEN_HISTORY_QUEUE ? STORE_OLD : STORE_STOPPED);
 	run_ms(RELIEF_MS);
-	if (_i == 3)
+	if (_i == SHORTEN_HISTORY_QUEUE)
 		store_set_state(store, STORE_STOPPED);
 	const uint64_t last = stall_backlog() + BACKLOG_TASKS - 1, starts = count_starts();
 
-	if (_i < 2)
+	if (gets_store)
 		store_set_state(store, STORE_RUNNING);
 	else
 		person_configure(cluster, "default", arena_printf(&arena, "{\"v\":1,\"retain_age\":60%s}", history));
-	run_ms(_i < 2 ? RELIEF_MS : 2 * MINUTE_MS);
+	run_ms(gets_store ? RELIEF_MS : 2 * MINUTE_MS);
 	ck_assert_uint_gt(count_starts(), starts);
-	run_ms(_i < 2 ? MINUTE_MS : 10 * MINUTE_MS);
+	run_ms(gets_store ? MINUTE_MS : 10 * MINUTE_MS);
 	ck_assert_str_eq(user_knows(user, last), "done");
 	ck_assert_ptr_null(find_problem("ResultsStuck", NULL));
 	end();
@@ -294,6 +302,27 @@ START_TEST(stalled_backlog_can_be_cancelled)
 }
 END_TEST
 
+/* The last resort would remove these results. The first run starts a store, and the second cancels the job. */
+START_TEST(job_with_oversized_results_pauses)
+{
+	begin(_i);
+	const uint64_t job =
+	    user_submit_job(user, "{'max_running':2,'stages':[{'numbers':'1-400','task':{'env':{'ends':'l'}}}]}");
+
+	run_ms(2 * MINUTE_MS);
+	ck_assert_str_eq(user_knows(user, job), "accepted");
+	ck_assert_ptr_nonnull(find_problem("ResultsStuck", "default"));
+	ck_assert_str_eq(try_tasks("second", 1), "done");
+	if (_i == 0)
+		store_set_state(store, STORE_RUNNING);
+	else
+		ck_assert(user_cancel(user, job));
+	run_ms(2 * MINUTE_MS);
+	ck_assert_str_eq(user_knows(user, job), _i == 0 ? "done" : "cancelled");
+	end();
+}
+END_TEST
+
 /* ---- schedules ---- */
 
 /* The runs would fill the rest of the tree twice. removals.h checks that the only run of "rare" stays. */
@@ -305,8 +334,14 @@ START_TEST(frequent_runs_go_on_beside_stuck_results)
 	person_make(cluster, SIM_ROOT "/queues/default/schedules/rare.paused", "");
 	add_schedule("default", "beat", 2, "l");
 	add_schedule("default", "fails", 2, "2");
+	person_schedule(cluster, "pipeline",
+	    "{\"v\":1,\"times\":\"@every 4s\",\"job\":{\"stages\":["
+	    "{\"numbers\":\"1-4\",\"task\":{\"schedule\":\"pipeline\",\"argv\":[\"false\"],\"env\":{\"ends\":\"2\"}}},"
+	    "{\"numbers\":\"5-6\",\"task\":{\"schedule\":\"pipeline\",\"argv\":[\"true\"],\"needs\":\"1\"}}]}}");
 	fill_queue("default", NULL);
 	run_ms(4 * MINUTE_MS);
+	ck_assert_int_ge(read_cursor("default", "pipeline").created, 60);
+	ck_assert_int_eq(read_cursor("default", "pipeline").missed, 0);
 	ck_assert_int_eq(read_cursor("default", "beat").missed, 0);
 	ck_assert_int_eq(read_cursor("default", "fails").missed, 0);
 	ck_assert_int_gt(removals_count(removals).expended, 0);
@@ -433,16 +468,18 @@ story_stuck(void)
 {
 	Suite *suite = suite_create("stuck");
 	TCase *tcase = tcase_create("stuck");
+	const int runs = test_all() ? 2 : 1;
 
 	tcase_set_timeout(tcase, 120);
 	tcase_add_loop_test(tcase, stuck_results_refuse_tasks_until_they_expire, 0, 3);
-	tcase_add_loop_test(tcase, stalled_backlog_continues_after_a_remedy, 0, 4);
+	tcase_add_loop_test(tcase, stalled_backlog_continues_after_a_remedy, 0, 2 * runs);
 	tcase_add_test(tcase, other_queues_keep_their_share);
 	tcase_add_test(tcase, stalled_queue_starts_only_runs_hooks_and_services);
-	tcase_add_loop_test(tcase, stalled_backlog_can_be_cancelled, 0, 2);
+	tcase_add_loop_test(tcase, stalled_backlog_can_be_cancelled, 0, runs);
+	tcase_add_loop_test(tcase, job_with_oversized_results_pauses, 0, runs);
 	tcase_add_test(tcase, frequent_runs_go_on_beside_stuck_results);
 	tcase_add_test(tcase, regular_runs_stop_far_above_the_budget);
-	tcase_add_loop_test(tcase, runs_with_files_stop_only_their_schedule, 0, 2);
+	tcase_add_loop_test(tcase, runs_with_files_stop_only_their_schedule, 0, runs);
 	tcase_add_loop_test(tcase, stuck_results_alert_before_the_first_refusal, 0, 2);
 	tcase_add_loop_test(tcase, small_cluster_records_nothing, 0, 2);
 	suite_add_tcase(suite, tcase);

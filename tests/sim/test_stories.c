@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs all scenarios, or only the one named by ZKQ_SCENARIO. ZKQ_STORY_VERBOSE=1 prints a trace, and ZKQ_SEED_SHIFT=N
- * selects other seeds.
+ * Runs all scenarios, or only the one named by ZKQ_SCENARIO; ZKQ_RUN=N then selects one run of its loop.
+ * ZKQ_STORY_VERBOSE=1 prints a trace, and ZKQ_SEED_SHIFT=N selects other seeds.
  */
 #include <check.h>
 #include <stdio.h>
@@ -52,8 +52,12 @@ void __wrap__tcase_add_test(TCase *tcase, const TTest *test, int signal, int exi
 void
 __wrap__tcase_add_test(TCase *tcase, const TTest *test, int signal, int exit_code, int start, int end)
 {
-	const char *only = getenv("ZKQ_SCENARIO");
+	const char *only = getenv("ZKQ_SCENARIO"), *run = getenv("ZKQ_RUN");
 
+	if (only && run) {
+		start = atoi(run);
+		end = start + 1;
+	}
 	if (!only || strcmp(only, test->name) == 0)
 		__real__tcase_add_test(tcase, test, signal, exit_code, start, end);
 }
