@@ -311,6 +311,54 @@ START_TEST(summary_reads_the_tree_once)
 }
 END_TEST
 
+#define DONE "/zkq/queues/default/done"
+#define SPILLED "{\"v\":1,\"horizon_ms\":1799999000000,\"spilled_ms\":1799999000000}" /* some minutes ago */
+
+static void
+spill_during_search(const struct zk_request *request)
+{
+	if (request->kind != REQ_LIST || request->node.kind != NODE_DONE_ALL)
+		return;
+	on_send = NULL;
+	ck_assert_int_eq(do_op(OP_SET, DONE, SPILLED, 0), RC_OK);
+}
+
+/* A list searches the records if the leader had announced the spill. Otherwise it must say that it has not. */
+START_TEST(spill_during_a_list_is_noticed)
+{
+	static const char *const requests[] = { "{'scope':'all','auto_history':'required'}",
+		"{'history':true}" };
+
+	for (int i = 0; i < 4; i++) {
+		const bool is_announced = i >= 2;
+
+		ck_assert_int_eq(do_op(OP_SET, DONE, is_announced ? "{\"v\":1,\"spill\":true}" : "", 0), RC_OK);
+		on_send = spill_during_search;
+		ck_assert_int_eq(invoke("task.list", "%s", requests[i % 2]), ZKQ_OK);
+		ck_assert(!on_send && !get_bool(reply, "no_history"));
+		ck_assert(get_bool(reply, "history_omitted") == !is_announced);
+	}
+	ck_assert_int_eq(invoke("failure.list", "{}"), ZKQ_OK);
+	ck_assert(get_bool(reply, "history_omitted"));
+}
+END_TEST
+
+/* Expired and expendable results of a queue without a history need no record. */
+START_TEST(spill_reports_only_lost_records)
+{
+	ck_assert_int_eq(do_op(OP_SET, DONE, SPILLED, 0), RC_OK);
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/cursors",
+			     "{\"v\":1,\"history_gaps\":["
+			     "{\"from\":\"2027-01-01T00:00:00Z\",\"until\":\"2027-01-02T00:00:00Z\",\"lost\":true},"
+			     "{\"from\":\"2027-01-11T00:00:00Z\",\"until\":\"2027-01-12T00:00:00Z\"},"
+			     "{\"from\":\"2027-01-13T00:00:00Z\",\"until\":\"2027-01-14T00:00:00Z\",\"lost\":true}]}",
+			     0),
+	    RC_OK);
+	ck_assert_int_eq(invoke("task.list", "{'history':true}"), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "history_losses"), "until"), "2027-01-14T00:00:00.000Z");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -318,5 +366,6 @@ main(void)
 	    selector_filters, time_bounds, ended_task_with_a_remaining_claim,
 	    failures_are_found_without_reading_successes, results_are_newest_first_across_queues,
 	    search_by_name_is_complete_or_reports_the_rest, watch_continues_a_search,
-	    retry_reads_no_results_of_other_queues, fsck_restores_a_missing_label, summary_reads_the_tree_once);
+	    retry_reads_no_results_of_other_queues, fsck_restores_a_missing_label, summary_reads_the_tree_once,
+	    spill_during_a_list_is_noticed, spill_reports_only_lost_records);
 }
