@@ -13,7 +13,8 @@
 void
 removal_note_merge(struct removal_note *note, const struct zk_reply *done)
 {
-	const struct rec_removals stored = done->bad ? (struct rec_removals){ 0 } : done->record.removals;
+	static const struct rec_removals none;
+	const struct rec_removals stored = done->bad ? none : done->record.removals;
 	struct rec_removals *record = &note->record;
 
 	assert(done->rc == RC_OK);

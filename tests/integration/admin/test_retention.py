@@ -160,6 +160,9 @@ class Jobs(unittest.TestCase):
                 {"argv": ["true"], "start_in": 3600},
             ]
             client.zkq("submit", "--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
+            cluster.wait(lambda: "ResultsStuck" in list_problems(cluster), 120, "the results are stuck without a store")
+            self.assertNotIn("ResultsRemoved", list_problems(cluster))
+            cluster.store()
             cluster.wait(lambda: b"lost_results" in cluster.client.get(ROOT + "/queues")[0], 120, "results are removed")
             self.assertIn("ResultsRemoved", list_problems(cluster))
             self.assertIn("Queue default has lost results of unfinished work", cluster.zkq("status").stdout)
@@ -185,6 +188,46 @@ class Jobs(unittest.TestCase):
 
 
 class Refusals(unittest.TestCase):
+    def test_results_without_a_store(self):
+        """The queue warns, refuses and halts instead of losing a result, and a store ends that."""
+        with Cluster() as cluster:
+            client = start(cluster)
+            client.zkq("queue", "create", "other")
+            ids = [client.submit("--wait", "echo", "first")]
+            # Accepted work whose results do not fit, because they are much larger than its tasks.
+            line = json.dumps({"shell": "printf %04000d 0 >$ZKQ_RESULT_FILE", "hold": True}) + "\n"
+            batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(6)]
+            waiting, cancelled = (client.submit("--hold", "true") for _ in range(2))
+
+            def is_halted():
+                return any(usage.get("halted") for usage in cluster.record(ROOT + "/queues").get("queues", []))
+
+            for batch in batches[:3]:
+                client.zkq("release", *batch)
+                client.zkq("wait", *batch)
+            cluster.wait(lambda: "ResultsStuck" in list_problems(cluster), 60, "the problem arises")
+            ids.append(client.submit("--wait", "true"))
+            client.zkq("release", *batches[3], *batches[4], *batches[5])
+            cluster.wait(lambda: is_halted() and cluster.record(QUEUE + "/tasks").get("full"), 60, "the queue halts")
+
+            advice = "results of queue default take .* start or upgrade zkq-store, shorten the --keep .*--tree-memory"
+            self.assertRegex(client.zkq("submit", "true", code=75).stderr, advice)
+            self.assertRegex(client.zkq("submit", "-Q", "other", "--array=1-100", "true", code=75).stderr, advice)
+            client.zkq("cancel", client.submit("-Q", "other", "true"), cancelled)
+            client.zkq("release", waiting)
+            self.assertRegex(client.zkq("explain", waiting).stdout, "start or upgrade zkq-store")
+            self.assertNotIn("keep-history", cluster.zkq("doctor").stdout + cluster.zkq("status").stdout)
+
+            cluster.store()
+            ids += [waiting, *(one for batch in batches for one in batch)]
+            client.zkq("wait", *ids)
+            cluster.wait(lambda: measure_tree(cluster) < MIB, 60, "the tree is within its budget")
+            self.assertEqual(client.zkq("logs", ids[0]).stdout, "first\n")
+            self.assertEqual(
+                client.zkq("results", "--no-header", "-o", "state", *ids).stdout.split(), ["done"] * len(ids)
+            )
+            self.assertNotIn("ResultsStuck", list_problems(cluster))
+
     def test_too_many_keys(self):
         with Cluster() as cluster:
             client = start(cluster)

@@ -270,6 +270,7 @@ class Usage(unittest.TestCase):
             cluster.dispatcher("d1", extra=["--tree-memory=1M"])
             cluster.worker("w1", 4)
             cluster.ready(1).store()
+            self.run_zkq(cluster, "queue", "set", "--keep-history=0", "default")
             self.displace(cluster, cluster.submit("--wait", "true"), lambda: None)
             self.assertIn("queue default: no history", self.run_zkq(cluster, "usage").stderr)
 
