@@ -215,7 +215,7 @@ class Refusals(unittest.TestCase):
             self.assertRegex(client.zkq("submit", "-Q", "other", "--array=1-100", "true", code=75).stderr, advice)
             client.zkq("cancel", client.submit("-Q", "other", "true"), cancelled)
             client.zkq("release", waiting)
-            self.assertRegex(client.zkq("explain", waiting).stdout, "start or upgrade zkq-store")
+            self.assertRegex(client.zkq("explain", waiting).stdout.replace("\n", " "), "results of queue default take")
             self.assertNotIn("keep-history", cluster.zkq("doctor").stdout + cluster.zkq("status").stdout)
 
             cluster.store()
@@ -224,7 +224,7 @@ class Refusals(unittest.TestCase):
             cluster.wait(lambda: measure_tree(cluster) < MIB, 60, "the tree is within its budget")
             self.assertEqual(client.zkq("logs", ids[0]).stdout, "first\n")
             self.assertEqual(
-                client.zkq("results", "--no-header", "-o", "state", *ids).stdout.split(), ["done"] * len(ids)
+                client.zkq("results", "--no-header", "-o", "state", *ids).stdout.split(), ["DONE"] * len(ids)
             )
             self.assertNotIn("ResultsStuck", list_problems(cluster))
 
