@@ -326,8 +326,7 @@ spill_during_search(const struct zk_request *request)
 /* A list searches the records if the leader had announced the spill. Otherwise it must say that it has not. */
 START_TEST(spill_during_a_list_is_noticed)
 {
-	static const char *const requests[] = { "{'scope':'all','auto_history':'required'}",
-		"{'history':true}" };
+	static const char *const requests[] = { "{'scope':'all','auto_history':'required'}", "{'history':true}" };
 
 	for (int i = 0; i < 4; i++) {
 		const bool is_announced = i >= 2;
