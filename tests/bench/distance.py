@@ -35,8 +35,8 @@ import time
 import types
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
+from harness import imitatedbucket
 from harness.zkserver import wait_until
-from store.test_bucket import Bucket
 
 DELAYS_MS = {"laptop": 50, "store": 20, "bucket": 20, "zookeeper": 5}
 READ_BYTES = 1 << 20
@@ -168,12 +168,10 @@ class Site:
             N=str(members),
             PYTHON=sys.executable,
             ZKQ_CONFIG=top + "/zkq.conf",
-            no_proxy="127.0.0.1",
             ZKQ_LAST=top + "/last",
             ZKQ_ROOT="/distance-%d-%s" % (os.getpid(), name),
-            AWS_ACCESS_KEY_ID="id",
-            AWS_SECRET_ACCESS_KEY="secret",
             ZKQ_ZK=self.route("zookeeper", int(os.environ["ZKQ_ZK"].split(":")[1])),
+            **imitatedbucket.VARIABLES,
         )
         os.chmod(top, 0o755)
         os.mkdir(top + "/work")
@@ -199,8 +197,8 @@ class Site:
         """Returns the option of zkq-store."""
         if self.name != "bucket":
             return "--directory=%s/store" % self.top
-        bucket = Bucket()
-        threading.Thread(target=bucket.serve_forever, daemon=True).start()
+        bucket = self.stack.enter_context(imitatedbucket.Bucket())
+        bucket.page_size = 1000
         return "--bucket=http://%s/bucket" % self.route("bucket", bucket.server_port)
 
     def start_daemons(self):

@@ -12,10 +12,9 @@ import tarfile
 import threading
 import unittest.mock
 
-from harness import pinned, stories
+from harness import imitatedbucket, pinned, stories
 from harness.httpclient import Web
 from http_api import test_remote_client
-from store import test_bucket
 
 REQUESTS_MAX = 8
 DEPTH = 16
@@ -206,21 +205,26 @@ class Servers(Case):
 
     @stories.sanitized
     def test_archive_and_receiver_overlap_their_reads(self):
-        self.cluster, _, _ = self.enterContext(test_bucket.started())
+        bucket = self.enterContext(imitatedbucket.Bucket())
+        self.cluster = self.enterContext(stories.Cluster())
+        bucket.attach(self.cluster)
+        self.cluster.dispatcher("d1")
+        self.cluster.ready(0).store(twin=False)
         self.cluster.worker("w1")
         self.web = Web(self.cluster)
-        job, answer, gates = self.submit(), test_bucket.Handler.answer, {}
+        job, answer, gates = self.submit(), imitatedbucket.Handler.answer, {}
 
         def answer_at_gate(handler, bucket):
             if handler.command != "GET" or "/in/" not in handler.path or "?" in handler.path:
                 return answer(handler, bucket)
-            with gates["manifests" if bucket.objects[handler.path].startswith(b"zkq-tree") else "contents"]:
+            piece = bucket.read(handler.path.removeprefix("/bucket/"))
+            with gates["manifests" if piece.startswith(b"zkq-tree") else "contents"]:
                 return answer(handler, bucket)
 
         def receive():
             return self.cluster.zkq("run", "--receive", job, "--", "cat", *FILES).stdout
 
-        self.enterContext(unittest.mock.patch.object(test_bucket.Handler, "answer", answer_at_gate))
+        self.enterContext(unittest.mock.patch.object(imitatedbucket.Handler, "answer", answer_at_gate))
         # The second receiver finds everything in the worker's cache.
         for download, expected, most in (
             (lambda: self.read_archive(job), FILES, REQUESTS_MAX),

@@ -132,6 +132,12 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.shutdown()
         self.server_close()
 
+    def attach(self, cluster):
+        """Lets the cluster's stores use this bucket, and returns it."""
+        cluster.objects = self
+        cluster.environment.update(VARIABLES)
+        return self
+
     def handle_error(self, *arguments):
         if not isinstance(sys.exc_info()[1], ConnectionError):  # tests kill stores
             super().handle_error(*arguments)

@@ -22,8 +22,7 @@ class BucketCase(unittest.TestCase):
     def start(self, condition="honored", **options):
         self.bucket = self.enterContext(imitatedbucket.Bucket(condition))
         self.cluster = self.enterContext(Cluster(**options))
-        self.cluster.objects = self.bucket
-        self.cluster.environment.update(imitatedbucket.VARIABLES)
+        self.bucket.attach(self.cluster)
         self.cluster.dispatcher("d1")
         self.write_data(1)
         self.cluster.ready(0)
