@@ -335,6 +335,8 @@ class ConditionalWrites(BucketCase):
         self.assertFalse(late.keys() & set(by_number))
         for name, body in late.items():
             bucket.write(name, body)
+        cluster.daemons[0].terminate()  # the leader would restore its horizon, which says that nothing was removed
         historyfiles.remove_results(cluster)
         listed = json.loads(self.zkq("status", "--all", "--since=1d", "--json"))["items"]
         self.assertCountEqual([task["id"] for task in listed], ids)
+        self.assertEqual(json.loads(self.zkq("usage", "--json"))["total"]["tasks"], len(ids))
