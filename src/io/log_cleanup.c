@@ -21,10 +21,10 @@
 #include "io/capture.h"
 #include "io/directory.h"
 
-#define STEPS 16          /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
-#define AGES (48 * STEPS) /* fixed, so memory use does not depend on the number of tasks */
-#define EXPIRED AGES      /* the bucket of output that has exceeded its maximum age */
-#define BUCKETS (AGES + 1)
+#define STEPS 16              /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
+#define AGES (48 * STEPS)     /* fixed, so memory use does not depend on the number of tasks */
+#define EXPIRED (2 * AGES)    /* the bucket of output that has exceeded its maximum age */
+#define BUCKETS (EXPIRED + 1) /* the ages of log_cleanup.last_resort, those of other output, and EXPIRED */
 
 /*
  * State of one cleanup, which scans the directory twice. The first scan builds a histogram of disk usage by age, from
@@ -126,12 +126,18 @@ compare_by_name(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* logs->in_use must be sorted. */
-static bool
-is_in_use(const struct log_cleanup *logs, const char *id)
+static void
+sort_names(const char **names, int count)
 {
-	return logs->in_use_count > 0 &&
-	    bsearch(&id, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	if (count > 0)
+		qsort(names, (size_t)count, sizeof *names, compare_by_name);
+}
+
+/* names must be sorted. */
+static bool
+has_name(const char *const *names, int count, const char *name)
+{
+	return count > 0 && bsearch(&name, names, (size_t)count, sizeof *names, compare_by_name);
 }
 
 /* The id of a task begins with the name of its queue and a dot. */
@@ -167,7 +173,9 @@ read_age_max_s(const struct log_cleanup *logs, const char *id)
 static int
 choose_bucket(const struct pass *pass, const char *id, int64_t age_ms)
 {
-	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : bucket_of(age_ms);
+	if (has_name(pass->logs->last_resort, pass->logs->last_resort_count, id))
+		return bucket_of(age_ms);
+	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : AGES + bucket_of(age_ms);
 }
 
 /*
@@ -185,7 +193,7 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		struct measure measure = { 0 };
 
 		/* Skip an unreadable directory, because its age is unknown. */
-		if (entry->d_name[0] == '.' || is_in_use(logs, entry->d_name) ||
+		if (entry->d_name[0] == '.' || has_name(logs->in_use, logs->in_use_count, entry->d_name) ||
 		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= logs->listed_ms && measure.newest_ms <= log_cleanup_now_ms()))
 			continue;
@@ -196,6 +204,7 @@ scan_tasks(struct pass *pass, bool removing, int from)
 			pass->sums[bucket].inodes += measure.sum.inodes;
 		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
+			logs->removed_last_resort += bucket < AGES;
 			logs->removed_bytes += measure.sum.bytes;
 		}
 	}
@@ -230,9 +239,9 @@ log_cleanup_run(struct log_cleanup *logs)
 {
 	struct pass pass = { .logs = logs };
 
-	logs->removed = logs->removed_bytes = 0;
-	if (logs->in_use_count > 0)
-		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	logs->removed = logs->removed_bytes = logs->removed_last_resort = 0;
+	sort_names(logs->in_use, logs->in_use_count);
+	sort_names(logs->last_resort, logs->last_resort_count);
 	scan_tasks(&pass, false, 0);
 	scan_tasks(&pass, true, first_bucket_to_remove(&pass));
 }

@@ -14,8 +14,12 @@ struct log_cleanup {
 	uint64_t free_bytes, free_inodes; /* minimum amounts to free, as far as possible */
 	const char **in_use;              /* names of subdirectories to keep; the cleanup sorts them */
 	int in_use_count;
+	/* Like in_use, but these are removed if removing all others does not meet the targets, whatever their age. */
+	const char **last_resort;
+	int last_resort_count;
 	int64_t listed_ms;               /* log_cleanup_now_ms() when in_use was complete */
 	uint64_t removed, removed_bytes; /* result: subdirectories and bytes removed by the last run */
+	uint64_t removed_last_resort;    /* result: how many of those subdirectories were in last_resort */
 };
 
 /* Returns the time of the coarse clock that the kernel uses for files, in milliseconds. */

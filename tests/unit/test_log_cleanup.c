@@ -139,6 +139,25 @@ START_TEST(task_that_began_after_the_list_stays)
 }
 END_TEST
 
+START_TEST(last_resort_goes_last)
+{
+	const char *names[] = { "refused2", "refused1" };
+	struct log_cleanup cleanup = { .bytes_max = 1 << 30, .last_resort = names, .last_resort_count = 2 };
+
+	put("young", 4096, 60);
+	put("refused1", 4096, 9 * DAY);
+	put("refused2", 4096, 8 * DAY);
+	ck_assert_int_eq(run(cleanup), 0);
+	cleanup.free_bytes = 1;
+	ck_assert_int_eq(run(cleanup), 1);
+	ck_assert(!there("young"));
+	cleanup.free_bytes = 0;
+	cleanup.bytes_max = size_of("refused2");
+	ck_assert_int_eq(run(cleanup), 1);
+	ck_assert(there("refused2"));
+}
+END_TEST
+
 /* One every 50 minutes, the youngest first. */
 static void
 put_many(void)
@@ -215,6 +234,7 @@ main(void)
 	tcase_add_test(tcase, by_age);
 	tcase_add_test(tcase, by_age_of_queue);
 	tcase_add_test(tcase, task_that_began_after_the_list_stays);
+	tcase_add_test(tcase, last_resort_goes_last);
 	tcase_add_test(tcase, by_size);
 	tcase_add_test(tcase, by_free_space);
 	tcase_add_test(tcase, unreadable_logs_are_kept);

@@ -289,8 +289,7 @@ class StoredOutput(unittest.TestCase):
         self.wait_for_uploads()
         self.assertEqual([len(self.stored(task, "manifest")) for task in tasks], [1, 0, 0])
 
-    def test_full_disk_holds_tasks_and_keeps_output(self):
-        """The output is twice as large as the disk. A file in place of their directory prevents all markers."""
+    def mount_small_disk(self):
         conditions.use_private_mounts()
         state = self.cluster.folder + "/state-w1"
         os.mkdir(state)
@@ -300,6 +299,11 @@ class StoredOutput(unittest.TestCase):
         os.mknod(state + "/logs/.uploads")
         self.store.terminate()
         self.worker = self.cluster.worker("w1", slots=1)
+        return state
+
+    def test_full_disk_holds_tasks_and_keeps_output(self):
+        """The output is twice as large as the disk. A file in place of their directory prevents all markers."""
+        state = self.mount_small_disk()
         tasks = self.cluster.submit_many([{"argv": ["sh", "-c", "seq 300000; sleep 0.05"]}] * 32)
         self.cluster.wait(lambda: "waiting for the store" in self.zkq("worker", "list").stdout, 60, "the worker waits")
         self.assertTrue(self.cluster.live())
@@ -313,6 +317,26 @@ class StoredOutput(unittest.TestCase):
         """A worker otherwise keeps only the last ten attempts."""
         self.store.terminate()
         self.start_worker()
+    def test_queue_at_its_limit_does_not_stop_the_worker(self):
+        """The store refuses both queues with the same status, but only one of them has reached its limit."""
+        self.mount_small_disk()
+        self.store.terminate()
+        self.zkq("admin", "reset-store")
+        bucket = self.enterContext(imitatedbucket.Bucket()).attach(self.cluster)
+        bucket.intercept = lambda method, name, body: method == "PUT" and name.startswith("default.") and FULL
+        self.cluster.store("s2", twin=False)
+        self.zkq("queue", "create", "limited", "--max-stored=1M")
+        self.worker = self.cluster.worker("w1", slots=1, queues="default,limited")
+        innocent = self.run_task("seq 3000")
+        tasks = self.cluster.submit_many([{"argv": ["sh", "-c", "seq 300000; sleep 0.05"]}] * 20, "-Q", "limited")
+        self.cluster.wait_ended(len(tasks), 60, "limited")
+        self.run_task("true")
+        self.assertIn("--max-stored of their queue", self.worker.log())
+        self.assertTrue(self.zkq("logs", tasks[-1]).stdout == numbers(300000))
+        self.assertNotEqual(self.cluster.zkq("logs", tasks[0]).returncode, 0)
+        bucket.intercept = lambda *_: None
+        self.cluster.wait(lambda: self.stored(innocent, "manifest"), 60, "the upload of the other queue")
+
         script = "echo try $ZKQ_ATTEMPT; test $ZKQ_ATTEMPT -lt 11 || exec sleep 600"
         task = self.client.submit("--restart=always", "--retry-delay=1ms", "--shell", script)
         self.cluster.wait(lambda: glob.glob("%s/logs/%s/11.*" % (self.worker.state_dir, task)), 180, "the restarts")

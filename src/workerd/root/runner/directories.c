@@ -53,9 +53,7 @@
  */
 #define BACKLOG_FACTOR 4
 #define BACKLOG_CHECK_MS 1000 /* the interval between checks while the worker waits for uploads */
-#define BACKLOG_PROBLEM \
-	"its disk is nearly full, and output is waiting for the store; if this lasts, run 'zkq doctor', and check " \
-	"--max-stored of the queues"
+#define BACKLOG_PROBLEM "its disk is nearly full, and output is waiting for the store; if this lasts, run 'zkq doctor'"
 #define WHY_SIZE (DIRECTORY_PROBLEM_SIZE - 180) /* leaves room for the path and the rest of the message */
 
 /* The arguments of log_cleanup_set_age(). Entries are only added, so the cleaner thread can read the list. */
@@ -91,8 +89,8 @@ struct directories {
 	struct scratch_directory *stale;
 	struct log_cleanup old;
 	struct arena names;
-	const char **list;
-	int list_capacity;
+	const char **list, **refused; /* the memory for old.in_use and old.last_resort */
+	int list_capacity, refused_capacity;
 };
 
 /* ---- checker thread ---- */
@@ -445,6 +443,18 @@ keep_pending(void *context, const struct upload_marker *marker)
 	directories_keep(context, marker->id);
 }
 
+/* A queue that has reached its limit in the store must not fill the disk that the other queues need. */
+static void
+keep_refused(void *context, const struct upload_marker *marker)
+{
+	struct directories *dirs = context;
+	struct log_cleanup *old = &dirs->old;
+	const char **place = array_add(&dirs->refused, &old->last_resort_count, &dirs->refused_capacity, sizeof *place);
+
+	old->last_resort = dirs->refused;
+	*place = arena_string(&dirs->names, marker->id);
+}
+
 static void
 clean_when_due(struct directories *dirs)
 {
@@ -465,7 +475,8 @@ clean_when_due(struct directories *dirs)
 		.free_inodes = inodes,
 		.listed_ms = log_cleanup_now_ms() };
 	dirs->conf.running(dirs->conf.context);
-	uploads_each(keep_pending, dirs);
+	uploads_each(false, keep_pending, dirs);
+	uploads_each(true, keep_refused, dirs);
 	dirs->cleaning = true;
 	thread_call_send(dirs->cleaner);
 }
@@ -498,6 +509,10 @@ on_cleaned(void *context)
 	dirs->cleaning = false;
 	dirs->cleaned_ms = clock_boot_ms();
 	dirs->conf.stale(dirs->conf.context, dirs->stale);
+	if (dirs->old.removed_last_resort)
+		log_warning("removed the output of %llu tasks to free disk space, because the store refuses it; raise "
+			    "--max-stored of their queue, which 'zkq doctor' names",
+		    (unsigned long long)dirs->old.removed_last_resort);
 	if (dirs->old.removed)
 		dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);
 	if (dirs->old.removed || dirs->room == ROOM_SHORT)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directories.h: maintains the worker's state and work directories. It recreates missing directories, reports unusable
- * ones, and removes old task output, except while its upload is pending (attempt/uploads.h). Disk operations run in
- * threads, because a mount can hang.
+ * ones, and removes old task output, except for what the store has yet to receive (attempt/uploads.h). Disk operations
+ * run in threads, because a mount can hang.
  */
 #pragma once
 

@@ -192,7 +192,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 	}
 	if (conf.service && conf.run > RESTART_LOGS_KEPT) {
 		conf.obsolete_run = conf.run - RESTART_LOGS_KEPT;
-		uploads_each(spare_pending_run, &conf);
+		uploads_each(false, spare_pending_run, &conf);
 	}
 	attempt->directory = conf.directory;
 	attempt->io = task_io_open(host->base, &conf);

@@ -42,9 +42,10 @@ struct upload {
 	struct upload_marker marker;
 	struct upload_queue *queue;
 	enum upload_state state;
-	int64_t pieces;    /* the most that any try has reported */
-	int64_t queued_at; /* in polls */
-	int64_t failed_at; /* the poll of its first failure since it last advanced; 0 = none */
+	int64_t pieces;     /* the most that any try has reported */
+	int64_t queued_at;  /* in polls */
+	int64_t failed_at;  /* the poll of its first failure since it last advanced; 0 = none */
+	bool is_over_limit; /* the store has refused the current try because of --max-stored */
 	void (*on_over)(void *context);
 	void *context;
 	struct upload *prev, *next;
@@ -56,6 +57,7 @@ struct upload_queue {
 	struct upload *lists[UPLOAD_STATES];
 	int count;
 	int failures;                  /* since the last success */
+	bool is_over_limit;            /* the last upload that has ended was refused because of --max-stored */
 	int64_t advanced_at, retry_at; /* in polls */
 	struct upload_queue *prev, *next;
 };
@@ -122,6 +124,9 @@ on_item(void *context, const json_t *item)
 	struct upload *upload = context;
 	const int64_t pieces = get_count(item, "pieces");
 
+	upload->is_over_limit = get_bool(item, "over_limit");
+	if (upload->is_over_limit)
+		return;
 	/* After a failure, sending bytes is no progress until the store has accepted new ones. */
 	if (pieces > upload->pieces || (!upload->failed_at && !upload->queue->failures))
 		note_progress(upload);
@@ -150,6 +155,8 @@ on_done(void *context, int error, const char *message)
 
 	assert(upload->state == UPLOAD_RUNNING);
 	running--;
+	queue->is_over_limit = upload->is_over_limit;
+	upload->is_over_limit = false;
 	if (error) {
 		postpone(upload, message);
 	} else {
@@ -299,10 +306,10 @@ uploads_backlog_bytes(void)
 }
 
 void
-uploads_each(void (*visit)(void *context, const struct upload_marker *marker), void *context)
+uploads_each(bool over_limit, void (*visit)(void *context, const struct upload_marker *marker), void *context)
 {
 	for (const struct upload_queue *queue = queues; queue; queue = queue->next)
-		for (enum upload_state state = 0; state < UPLOAD_STATES; state++)
+		for (enum upload_state state = 0; state < UPLOAD_STATES && queue->is_over_limit == over_limit; state++)
 			for (const struct upload *upload = queue->lists[state]; upload; upload = upload->next)
 				visit(context, &upload->marker);
 }

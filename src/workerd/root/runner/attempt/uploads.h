@@ -19,8 +19,11 @@ void uploads_begin(struct event_base *base, int logs_fd, void (*on_change)(void)
 enum upload_status uploads_status(void);
 /* Returns roughly the disk space of the pending output, without returned files. It is 0 only if nothing is pending. */
 uint64_t uploads_backlog_bytes(void);
-/* Visits each pending upload. Its files must not be removed, even if a full disk has prevented its marker. */
-void uploads_each(void (*visit)(void *context, const struct upload_marker *marker), void *context);
+/*
+ * Visits each pending upload, even if a full disk has prevented its marker: either of the queues that the store refuses
+ * because of their --max-stored, or of the others. The files of the others must never be removed.
+ */
+void uploads_each(bool over_limit, void (*visit)(void *context, const struct upload_marker *marker), void *context);
 /* Appends the size and the age of the backlog to metrics. */
 void uploads_collect(struct metrics *metrics);
 /* Call this before the loop is freed. Logs how many uploads are left. */
