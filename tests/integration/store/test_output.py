@@ -4,6 +4,7 @@ import contextlib
 import glob
 import json
 import os
+import re
 import select
 import shutil
 import signal
@@ -13,7 +14,10 @@ import sys
 import time
 import unittest
 
-from harness import conditions, daemonhttp, storeclient, stories, userdir
+from kazoo.exceptions import BadVersionError
+
+from harness import conditions, daemonhttp, imitatedbucket, storeclient, stories, userdir
+from harness.imitatedbucket import FULL
 from harness.stories import Cluster
 
 
@@ -295,15 +299,15 @@ class StoredOutput(unittest.TestCase):
         os.mkdir(state)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m,mode=700", "none", state], check=True)
         self.addCleanup(subprocess.run, ["umount", "--lazy", state], check=True)
-        os.mkdir(state + "/logs")
-        os.mknod(state + "/logs/.uploads")
-        self.store.terminate()
-        self.worker = self.cluster.worker("w1", slots=1)
         return state
 
     def test_full_disk_holds_tasks_and_keeps_output(self):
         """The output is twice as large as the disk. A file in place of their directory prevents all markers."""
         state = self.mount_small_disk()
+        os.mkdir(state + "/logs")
+        os.mknod(state + "/logs/.uploads")
+        self.store.terminate()
+        self.worker = self.cluster.worker("w1", slots=1)
         tasks = self.cluster.submit_many([{"argv": ["sh", "-c", "seq 300000; sleep 0.05"]}] * 32)
         self.cluster.wait(lambda: "waiting for the store" in self.zkq("worker", "list").stdout, 60, "the worker waits")
         self.assertTrue(self.cluster.live())
@@ -313,10 +317,6 @@ class StoredOutput(unittest.TestCase):
         expected = numbers(300000)
         self.assertEqual([task for task in tasks if self.zkq("logs", task).stdout != expected], [])
 
-    def test_restarts_of_a_service_keep_pending_output(self):
-        """A worker otherwise keeps only the last ten attempts."""
-        self.store.terminate()
-        self.start_worker()
     def test_queue_at_its_limit_does_not_stop_the_worker(self):
         """The store refuses both queues with the same status, but only one of them has reached its limit."""
         self.mount_small_disk()
@@ -337,6 +337,10 @@ class StoredOutput(unittest.TestCase):
         bucket.intercept = lambda *_: None
         self.cluster.wait(lambda: self.stored(innocent, "manifest"), 60, "the upload of the other queue")
 
+    def test_restarts_of_a_service_keep_pending_output(self):
+        """A worker otherwise keeps only the last ten attempts."""
+        self.store.terminate()
+        self.start_worker()
         script = "echo try $ZKQ_ATTEMPT; test $ZKQ_ATTEMPT -lt 11 || exec sleep 600"
         task = self.client.submit("--restart=always", "--retry-delay=1ms", "--shell", script)
         self.cluster.wait(lambda: glob.glob("%s/logs/%s/11.*" % (self.worker.state_dir, task)), 180, "the restarts")
@@ -399,3 +403,35 @@ class StoredOutput(unittest.TestCase):
         self.wait_for_uploads()
         self.erase_worker()
         self.zkq("get", "--directory=again", task)
+
+
+class Heartbeat(unittest.TestCase):
+    def test_it_wakes_no_daemon(self):
+        """The test rewrites the znode of the heartbeat. A worker must still notice that a store comes and goes."""
+        cluster = self.enterContext(Cluster(own_server=True))
+        cluster.dispatcher("d1")
+        cluster.worker("w1")
+        store, path = cluster.ready(1).store(twin=False), cluster.root + "/store"
+
+        def is_stored():
+            (task,) = cluster.submit("seq", "3000")
+            return "stored" in json.dumps(cluster.result(task))
+
+        def count_requests(znode):
+            pattern = r"recved=(\d+),[^)]*sid=0x%x," % cluster.client.exists(znode).ephemeralOwner
+            return int(re.search(pattern, cluster.ensemble.servers[0].ask("cons", 30.0))[1])
+
+        cluster.wait(is_stored, 60, "the worker has noticed the store")
+        znodes = cluster.root + "/workers/w1", path + "/" + cluster.children(path)[0]
+        before = list(map(count_requests, znodes))
+        for _ in range(500):
+            data, stat = cluster.client.get(path)
+            with contextlib.suppress(BadVersionError):
+                cluster.client.set(path, data, stat.version)
+        for znode, count in zip(znodes, before):
+            self.assertLess(count_requests(znode) - count, 150, znode)
+        store.terminate()
+        self.assertEqual(cluster.zkq("admin", "reset-store").returncode, 0)
+        cluster.wait(lambda: not is_stored(), 60, "the worker has noticed the reset")
+        cluster.store("s2", twin=False)
+        cluster.wait(is_stored, 60, "the worker has noticed the next store")

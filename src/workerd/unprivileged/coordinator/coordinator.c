@@ -99,6 +99,7 @@ struct coordinator {
 	pid_t runner;
 	int slots;         /* the configured number, or fewer if the runner lacks descriptors */
 	int tasks_max;     /* the number of tasks for which the runner has descriptors; 0 = not yet known */
+	bool has_store;    /* a store has been set up, according to the last reply */
 	bool address_sent; /* MSG_ATTACH was sent again, with the local address of the ZooKeeper connection */
 	/*
 	 * connected: a ZooKeeper session is connected. fresh_due: the state machine has not received the EV_CONNECTED
@@ -659,12 +660,17 @@ send_snapshot(struct coordinator *c)
 
 /* ---- ZooKeeper session ---- */
 
+/*
+ * A watch on the data would fire with each heartbeat of the store. A reset deletes the znode, which also fires a watch
+ * on its children.
+ */
 static void
 watch_store(struct coordinator *c)
 {
+	const enum zk_request_kind kind = c->has_store ? REQ_LIST : REQ_EXISTS;
+
 	link_request(c->driver.link,
-	    &(struct zk_request){
-		.kind = REQ_EXISTS, .tag = TAG_STORE, .node = node_plain(NODE_STORE), .watch = true });
+	    &(struct zk_request){ .kind = kind, .tag = TAG_STORE, .node = node_plain(NODE_STORE), .watch = true });
 }
 
 /* Keeps the runner informed of whether a store has been set up. Returns true if the event concerns nothing else. */
@@ -684,8 +690,13 @@ track_store(struct coordinator *c, const struct core_event *event)
 		.keys = c->keys,
 		.open = daemon_options.open,
 	};
-	if (event->reply.rc == RC_OK || event->reply.rc == RC_NONODE)
-		send_to_runner(c, &(struct message){ .kind = MSG_STORE, .store = access });
+	if (event->reply.rc != RC_OK && event->reply.rc != RC_NONODE)
+		return true;
+	send_to_runner(c, &(struct message){ .kind = MSG_STORE, .store = access });
+	if (c->has_store != access.exists) {
+		c->has_store = access.exists;
+		watch_store(c);
+	}
 	return true;
 }
 
