@@ -585,7 +585,7 @@ START_TEST(tasks_of_a_segment_share_a_request)
 	invoke("task.cancel", "{'ids':['%s','%s','" NO_TASK "','%s'],'no_wait':true}", ids[1], ids[2], ids[0]);
 	ck_assert_str_eq(items_as("requested error.code"), "true:- true:- false:Ended false:NotFound");
 	ck_assert(has_string(item_at(0), "id", ids[1]));
-	ck_assert_str_eq(trace, "TWRRSTR."); /* the last read is that of the queue, which may have a history */
+	ck_assert_str_eq(trace, "TWRRSTR.."); /* the last reads show whether the store may have a record */
 	ck_assert(count_requests() == 1 && request_about(ids[0]) && request_about(ids[1]) && !request_about(ids[2]));
 	/* A request for one task has its name, unless that is taken. */
 	for (int taken = 0; taken < 2; taken++) {
@@ -636,7 +636,7 @@ START_TEST(missing_task_needs_a_sync)
 		start_trace(NULL);
 		inject(expires ? 4 : 2, expires ? MISHAP_EXPIRED_BEFORE : MISHAP_REFUSED, RC_OTHER);
 		ck_assert_str_eq(change("cancel", "cancelled", NO_TASK, ""), "false:false:NotFound");
-		ck_assert_str_eq(trace, expires ? "TRSTRRSTR." : "TRSTSTR.");
+		ck_assert_str_eq(trace, expires ? "TRSTRRSTR.." : "TRSTSTR..");
 	}
 }
 END_TEST

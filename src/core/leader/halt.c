@@ -8,24 +8,10 @@
 #include "core/leader/leader.h"
 #include "core/tree/match.h"
 #include "core/tree/queue.h"
-#include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
 #define POLL_INTERVAL_MS 200 /* the delay that a halt adds to the start of a regular run */
-
-static void
-mark_regular_runs(void *context, const struct rec_cursor *table)
-{
-	struct queue *queue = context;
-
-	for (const struct rec_try *try = table->live; try < table->live + table->live_count; try++) {
-		struct task *task = try->by_user ? NULL : segment_find_task(queue, &try->id);
-
-		if (task)
-			task_mark_regular_run(task);
-	}
-}
 
 /* A worker may hold a thousand tasks for a failover, whose results would be stuck too. */
 static void
@@ -45,7 +31,7 @@ halt_run(struct dispatcher *d)
 
 		if (queue->halt == HALT_USERS && (queue->halt_changed || d->now_ms >= state->poll_ms)) {
 			state->poll_ms = d->now_ms + POLL_INTERVAL_MS;
-			schedule_each_table(queue, mark_regular_runs, queue);
+			schedule_mark_regular_runs(queue);
 		}
 		if (queue->halt == HALT_USERS && queue->halted > 0)
 			plan_wake(d->plan, state->poll_ms);

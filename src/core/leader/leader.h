@@ -238,9 +238,10 @@ bool schedule_idle(const struct queue *queue); /* true if none of its transactio
 bool schedule_is_absent(const struct queue *queue, const char *name);
 /* Returns the stored cursor of a schedule, with its table of runs, or NULL if that is not known. */
 const struct rec_cursor *schedule_table(const struct queue *queue, const char *name);
-/* Calls each() with the last known table of every schedule of the queue. */
-void schedule_each_table(const struct queue *queue, void (*each)(void *context, const struct rec_cursor *table),
-    void *context);
+/* Calls task_mark_regular_run() for the unfinished regular runs in the last known tables of the queue's schedules. */
+void schedule_mark_regular_runs(const struct queue *queue);
+/* Returns how many schedules have their newest open failure in this segment, and with this token unless it is NULL. */
+int schedule_count_newest_failures(const struct queue *queue, uint32_t seg, const char *token);
 /* Returns whether the outcome of the task with this token has yet to reach the table of the schedule. */
 bool schedule_is_recording(const struct queue *queue, const char *name, const char *token);
 /* Returns whether the task is a waiting try that must not end until its time has a row, and then requests that row. */
