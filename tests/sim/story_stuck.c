@@ -306,8 +306,7 @@ END_TEST
 START_TEST(job_with_oversized_results_pauses)
 {
 	begin(_i);
-	const uint64_t job =
-	    user_submit_job(user, "{'max_running':2,'stages':[{'numbers':'1-400','task':{'env':{'ends':'l'}}}]}");
+	const uint64_t job = user_submit_job(user, "{'stages':[{'numbers':'1-400','task':{'env':{'ends':'l'}}}]}");
 
 	run_ms(2 * MINUTE_MS);
 	ck_assert_str_eq(user_knows(user, job), "accepted");

@@ -152,11 +152,13 @@ describe_run(struct run *run)
 {
 	const struct job *job = job_find(run->set->queue, run->results->token);
 
+	if (!run->results->facts || !run->results->facts->schedule[0])
+		return false;
 	/* The result of a job is its last, so a listing with that result has those of all members. */
 	if ((job && job->entry) || (run->results->job >= 0 && run->set->state != SET_COMPLETE))
 		return false;
 	for (const struct known_result *result = run->results; result < run->results + run->count; result++) {
-		if (!result->facts || !result->facts->schedule[0])
+		if (!result->facts)
 			return false;
 		run->has_files |= result->facts->has_files;
 		run->task_count += result->job >= 0 || run->count == 1;

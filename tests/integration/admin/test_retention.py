@@ -196,7 +196,7 @@ class Refusals(unittest.TestCase):
             ids = [client.submit("--wait", "echo", "first")]
             # Accepted work whose results do not fit, because they are much larger than its tasks.
             line = json.dumps({"shell": "printf %04000d 0 >$ZKQ_RESULT_FILE", "hold": True}) + "\n"
-            batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(6)]
+            batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(10)]
             waiting, cancelled = (client.submit("--hold", "true") for _ in range(2))
 
             def is_halted():
@@ -207,7 +207,7 @@ class Refusals(unittest.TestCase):
                 client.zkq("wait", *batch)
             cluster.wait(lambda: "ResultsStuck" in list_problems(cluster), 60, "the problem arises")
             ids.append(client.submit("--wait", "true"))
-            client.zkq("release", *batches[3], *batches[4], *batches[5])
+            client.zkq("release", *(one for batch in batches[3:] for one in batch))
             cluster.wait(lambda: is_halted() and cluster.record(QUEUE + "/tasks").get("full"), 60, "the queue halts")
 
             advice = "results of queue default take .* start or upgrade zkq-store, shorten the --keep .*--tree-memory"
@@ -215,7 +215,11 @@ class Refusals(unittest.TestCase):
             self.assertRegex(client.zkq("submit", "-Q", "other", "--array=1-100", "true", code=75).stderr, advice)
             client.zkq("cancel", client.submit("-Q", "other", "true"), cancelled)
             client.zkq("release", waiting)
-            self.assertRegex(client.zkq("explain", waiting).stdout.replace("\n", " "), "results of queue default take")
+            cluster.wait(
+                lambda: "results of queue default take" in " ".join(client.zkq("explain", waiting).stdout.split()),
+                60,
+                "the task waits for the results",
+            )
             self.assertNotIn("keep-history", cluster.zkq("doctor").stdout + cluster.zkq("status").stdout)
 
             cluster.store()
