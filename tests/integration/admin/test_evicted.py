@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests what each interface reports after results have left ZooKeeper early. The test removes them itself."""
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -108,8 +109,15 @@ class Evicted(unittest.TestCase):
             refusal = self.zkq("submit", "--receive", name, "true", code=1).stderr
             self.assertNotIn("--keep", refusal)
             self.assertIn("--send", refusal)
-            self.paste("get", refusal)
-        self.assertEqual((self.client.read("out1"), self.client.read("out2")), ("1\n", "2\n"))
+            self.assertEqual(self.paste("get", refusal).stdout.split(), ["out1", "out2"])
+            for number in "12":
+                self.assertEqual(self.client.read("out" + number), number + "\n")
+                os.remove(self.client.path("out" + number))
+        self.zkq("submit", "--wait", "--after-any", job + "[*]", "true")
+        for option in "--after", "--receive":
+            refusal = self.zkq("submit", option, source, "true", code=1).stderr
+            self.assertIn("it has ended as failed", refusal)
+            self.paste("show", refusal)
         self.paste("get", self.zkq("submit", "--after", job + "[2]", "true", code=1).stderr)
         self.paste("show", self.zkq("retry", source, code=1).stderr)
         self.assertIn("that task ended as failed", self.zkq("retry", cancelled, code=1).stderr)
