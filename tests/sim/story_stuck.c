@@ -311,6 +311,14 @@ START_TEST(job_with_oversized_results_pauses)
 	run_ms(2 * MINUTE_MS);
 	ck_assert_str_eq(user_knows(user, job), "accepted");
 	ck_assert_ptr_nonnull(find_problem("ResultsStuck", "default"));
+
+	/* The age of these results counts from the end of their job, so a shorter --keep frees none of them. */
+	const uint64_t starts = count_starts();
+
+	person_configure(cluster, "default", "{\"v\":1,\"retain_age\":60}");
+	run_ms(MINUTE_MS);
+	ck_assert_uint_eq(count_starts(), starts);
+	ck_assert_ptr_nonnull(strstr(problem_detail(&arena, find_problem("ResultsStuck", "default")), "cancel"));
 	ck_assert_str_eq(try_tasks("second", 1), "done");
 	if (_i == 0)
 		store_set_state(store, STORE_RUNNING);
@@ -417,7 +425,7 @@ check_advice(const struct problem *problem, const char *queue)
 	    arena_printf(&arena, "%s: %s", problem_title(&arena, problem), problem_detail(&arena, problem));
 
 	ck_assert_msg(strstr(text, queue) && strstr(text, "store") && strstr(text, "--keep") &&
-		strstr(text, "--tree-memory") && !strstr(text, "--keep-history"),
+		strstr(text, "--tree-memory") && !strstr(text, "--keep-history") && !strstr(text, "cancel"),
 	    "%s", text);
 }
 

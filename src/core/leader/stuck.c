@@ -277,12 +277,13 @@ count_stuck(struct result_set *set)
 	for (const struct known_result *result = set->results; result < set->results + set->count; result++) {
 		const int64_t bytes = result_set_result_bytes(set, result);
 
-		if (result->is_free)
-			continue;
+		/* A kept result stays however old it is. */
 		if (result_set_is_kept(set, result)) {
 			set->stuck.kept_bytes += bytes;
 			continue;
 		}
+		if (result->is_free)
+			continue;
 		set->stuck.count++;
 		set->stuck.bytes += bytes;
 		set->stuck.unread_bytes += result->facts ? 0 : bytes;
