@@ -209,7 +209,8 @@ class Status(unittest.TestCase):
             self.assertLessEqual(segments, 50)
             # Of a segment: its tasks and retries once, for rows and counts; the number of its results; and
             # which these are, for the latest failures. All else does not depend on the number of tasks.
-            least = 4 * segments + 25
+            # After each of two searches for results, two reads show whether some have moved to the store.
+            least = 4 * segments + 25 + 2 * 2
             # The problems add three listings for the failures of a day, and the workers that are down or drained.
             problems = 3 * segments + 10
             requests, seconds = self.cost(cluster, "status", "--count=50")
