@@ -42,14 +42,19 @@ def run_pass(cluster, queue="default"):
     cluster.wait(lambda: (mark(cluster, queue) or 0) >= zxid, DEADLINE_S, "the store has made a pass")
 
 
+def mark_segment(cluster, path):
+    """Raises the data version of done/<seg>, which tells clients with a cache that results may have been removed."""
+    for _ in range(2):
+        cluster.client.set(path, cluster.client.get(path)[0] or b"")
+
+
 def remove_results(cluster, only="", queue="default"):
     """Does what retention would do, after the store has recorded the results. only is the token of a job."""
     run_pass(cluster, queue)
     done = "%s/queues/%s/done/" % (cluster.root, queue)
     cluster.client.set(done[:-1], b'{"v":1,"removed":[]}')
     for segment in cluster.children(done[:-1]):
-        for _ in range(2):
-            cluster.client.set(done + segment, cluster.client.get(done + segment)[0] or b"")
+        mark_segment(cluster, done + segment)
         for name in cluster.children(done + segment):
             if only in name:
                 cluster.client.delete("%s%s/%s" % (done, segment, name))
@@ -62,6 +67,7 @@ def evict(cluster, task, field="evicted_ms"):
     done = segment.rsplit("/", 1)[0]
     notes = json.loads(cluster.client.get(done)[0] or '{"v":1,"horizon_ms":0}')
     cluster.client.set(done, json.dumps(notes | {field: cluster.client.exists(path).ctime}).encode())
+    mark_segment(cluster, segment)
     for name in sorted(cluster.children(segment)):
         if name.startswith(token):
             cluster.client.delete(segment + "/" + name)
