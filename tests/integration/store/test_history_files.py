@@ -336,12 +336,15 @@ class RealTasks(Case):
         lines = [self.client.read("got/" + name).count("\n") for name in ("out", "out1", "out2")]
         self.assertEqual(lines, [400000, 100000, 200000])
 
+        # The store may accept the first piece of the next upload before it has read the limit.
+        stored = self.list_objects("in") | self.list_objects("out")
+        self.assertTrue(stored)
         self.zkq("queue", "set", "default", "--max-stored=1M")
         self.client.write("large", random.Random(0).randbytes(1 << 20))
         self.assertIn("shorten --keep", self.zkq("submit", "--send=large", "true", code=None).stderr)
 
         self.zkq("prune", task, first)
-        self.assertEqual(self.list_objects("in") | self.list_objects("out"), set())
+        self.assertEqual((self.list_objects("in") | self.list_objects("out")) & stored, set())
         self.zkq("show", task)
 
         for name in historyfiles.names(self.objects):
