@@ -194,6 +194,10 @@ class Refusals(unittest.TestCase):
             client = start(cluster)
             client.zkq("queue", "create", "other")
             ids = [client.submit("--wait", "echo", "first")]
+            client.write(
+                "p.yaml", "stages:\n  work: {shell: exec sleep 600}\n  tidy: {shell: echo tidied, final: true}\n"
+            )
+            job = client.submit("p.yaml")
             # Accepted work whose results do not fit, because they are much larger than its tasks.
             line = json.dumps({"shell": "printf %04000d 0 >$ZKQ_RESULT_FILE", "hold": True}) + "\n"
             batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(10)]
@@ -214,6 +218,9 @@ class Refusals(unittest.TestCase):
             self.assertRegex(client.zkq("submit", "true", code=75).stderr, advice)
             self.assertRegex(client.zkq("submit", "-Q", "other", "--array=1-100", "true", code=75).stderr, advice)
             client.zkq("cancel", client.submit("-Q", "other", "true"), cancelled)
+            client.zkq("cancel", job)
+            self.assertEqual(cluster.result(job, 60)["state"], "cancelled")
+            self.assertIn("tidied", client.zkq("logs", job + "/tidy").stdout)
             client.zkq("release", waiting)
             cluster.wait(
                 lambda: "results of queue default take" in " ".join(client.zkq("explain", waiting).stdout.split()),
