@@ -23,14 +23,17 @@ typedef bool sweep_spares(void *owner, const struct listed_result *result);
 typedef bool sweep_test(struct dispatcher *d, void *owner, const struct zk_reply *reply);
 /* Returns whether an open failure that would otherwise be spared is deleted. */
 typedef bool sweep_evicts(void *owner, const struct listed_result *result, const struct znode_stat *stat);
+/* Returns whether the sweep must wait briefly, because labels in this listing have yet to be read. */
+typedef bool sweep_needs_labels(struct dispatcher *d, const struct zk_reply *listing);
 /* Called when the sweep has finished; gone is whether the parent znode was deleted. Must free the sweep. */
 typedef void sweep_end(struct dispatcher *d, void *owner, bool gone);
 
 struct sweep_conf {
 	struct node parent_znode;
-	sweep_test *test;     /* NULL: all children are removed without being read */
-	sweep_spares *spares; /* may be NULL */
-	sweep_evicts *evicts; /* with keeps_failures; may be NULL */
+	sweep_test *test;                 /* NULL: all children are removed without being read */
+	sweep_spares *spares;             /* may be NULL */
+	sweep_evicts *evicts;             /* with keeps_failures; may be NULL */
+	sweep_needs_labels *needs_labels; /* may be NULL */
 	sweep_end *end;
 	void *owner;
 	bool keep_parent;

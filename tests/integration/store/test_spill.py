@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests how clients find the results that a queue without a history has moved to the store."""
 import contextlib
+import itertools
 import json
 import subprocess
 import sys
 import time
 import unittest
 
-from harness import historyfiles, manpages, userdir
+from harness import backends, historyfiles, manpages, userdir
 from harness.httpclient import Web
 from harness.stories import QUEUE, Cluster
 
@@ -75,8 +76,15 @@ class Spill(unittest.TestCase):
         self.assertNotIn("History", self.cluster.zkq("doctor", "--json").stdout)
         self.assertNotIn("History", self.zkq("queue", "show", "default").stdout)
         self.assertNotIn("history", self.zkq("queue", "remove", "default", code=1).stderr)
-        self.zkq("prune", task)
-        self.assertNotEqual(self.zkq("get", "--directory=again", task, code=None).returncode, 0)
+
+        def is_pruned():
+            self.zkq("prune", task)
+            return self.zkq("get", "--directory=" + next(directories), task, code=None).returncode != 0
+
+        # A prune spares the files of the last seconds, and in a bucket those of a longer time.
+        directories = map("again{}".format, itertools.count())
+        if not backends.BUCKET:
+            self.cluster.wait(is_pruned, DEADLINE_S, "the prune has deleted the files")
 
     def note_spill(self, days_ago):
         spilled_ms = int(time.time() * 1000) - days_ago * DAY_MS
