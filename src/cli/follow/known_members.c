@@ -93,7 +93,6 @@ known_members_clear(void)
 
 		free_strings(member);
 		json_decref(member->expected);
-		json_decref(member->patterns);
 		free(member);
 		member = next;
 	}

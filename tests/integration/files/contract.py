@@ -23,7 +23,7 @@ CONFLICT = "4: the user has changed a file that the task has written"
 RECREATED = "6: a deleted file was created with the path of one that an earlier command has sent"
 OTHER_VERSION = "7: a received file was made from another version than the sent one"
 REMOVED = "7: a kept result writes or passes on a sent file that the user has removed"
-WITHHELD = "7: a removed file may be an old one of a task that was given up or had nothing to do"
+MISSING = "7: the user has removed a returned file that no task has written"
 DIFFERS = "8: get may not replace a file"
 
 
@@ -200,31 +200,18 @@ class Run:
         if is_edited:
             raise Refused(CONFLICT)
 
-    def may_restore(self, task, path, files):  # 7
-        return path in self.sent[task.name] and path not in files and covers(set(task.returns) - {"."}, path)
-
-    def restores(self, task, path):  # 7
-        is_written = any(path in done.result and done.result[path].writes for done in self.list_final())
-        return self.may_restore(task, path, self.before) and not is_written
-
-    def withholds(self, path):  # 7
-        return self.given_up or any(covers(task.returns, path) for task in self.tasks if task.name in self.skipped)
-
     def plan(self, done, files, delivered):
-        """Returns what a result writes, and the paths that it does not restore. delivered has the versions of the
+        """Returns what a result writes, and the removed paths that it leaves out. delivered has the versions of the
         results before it."""
-        writes, withheld = {}, []
+        writes, missing = {}, set()
         for path, version in done.result.items():
             earlier, local = delivered.get(path), files.get(path)
             sent = self.find_sent(done.task, path, version)
             if choose(earlier, version) is not version or version.contents == local:
                 continue
             if not version.writes:
-                if local is None and self.restores(done.task, path):
-                    if self.withholds(path):
-                        withheld.append(path)
-                    else:
-                        writes[path] = version.contents
+                if local is None and path not in self.before:  # 7
+                    missing.add(path)
                 continue
             if version.contents is None and sent is None and version.base is None:  # 5
                 if self.was_sent_earlier(done.task, path):
@@ -235,18 +222,18 @@ class Run:
             if not earlier or earlier.contents != local:
                 self.check_edits(path, version, sent, local)
             writes[path] = version.contents
-        return writes, withheld
+        return writes, missing
 
     def write_back(self, results, has_succeeded):
         directory, delivered, refusal = copy.deepcopy(self.directory), {}, self.refusal
+        missing = set()
         for done in results:
             try:
-                writes, withheld = self.plan(done, directory.files, delivered)
+                writes, removed = self.plan(done, directory.files, delivered)
             except Refused as error:
                 refusal = str(error)
                 continue
-            if withheld:
-                refusal = WITHHELD
+            missing |= removed
             for path, contents in writes.items():  # 6
                 if contents is None or directory.files.get(path) and not contents:
                     directory.trash.append((path, directory.files[path]))
@@ -254,13 +241,12 @@ class Run:
             delivered |= {
                 path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes
             }
+        if has_succeeded and missing - delivered.keys():
+            refusal = MISSING
         return Outcome(has_succeeded and not refusal, refusal, directory)
 
     def changes_input(self, done):  # 3
-        return any(
-            version.writes or self.may_restore(done.task, path, self.directory.files)
-            for path, version in select(done.result, self.inputs).items()
-        )
+        return any(version.writes for version in select(done.result, self.inputs).values())
 
     def list_outcomes(self, edits):
         """Returns an Outcome for each order in which the results can arrive. The user makes the edits meanwhile."""

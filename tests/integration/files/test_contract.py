@@ -150,9 +150,6 @@ class Story:
         empty = self.trial.directory / ("empty-" + name)
         self.scripts[name] += "; test ! -e %s || exit 99" % empty
         returns = self.case["tasks"][0 if self.case["mode"] == "get" else number]["return"]
-        # Only a file that is sent, and returned by another pattern than ".", can be restored.
-        if self.cleans and returns == ["."]:
-            spec, returns = {**spec, "send": ["."]}, ["in", "out"]
 
         def command(tree):
             if broken.exists():
@@ -346,10 +343,10 @@ class Contract(unittest.TestCase):
     def test_removals_beside_tasks_without_a_result(self):
         """Few random cases have these combinations."""
         rows = [
-            (("parallel", "skip", None, ["out"]), [contract.WITHHELD]),
-            (("parallel", "retry", "s1", ["out"]), [contract.WITHHELD]),
-            (("join", "retry", "s1", ["."]), [contract.WITHHELD]),
-            (("join", "retry", "s1", ["in"]), []),
+            (("parallel", "skip", None, ["out"]), [contract.MISSING]),
+            (("parallel", "retry", "s1", ["out"]), [contract.MISSING]),
+            (("join", "retry", "s1", ["."]), [contract.MISSING]),
+            (("join", "retry", None, ["in"]), [contract.MISSING]),
         ]
         with Cluster() as cluster:
             start_cluster(cluster)

@@ -141,7 +141,7 @@ class Round:
         )
         self.late_edits = {}  # of files that a successful member has read or written: name, text
         self.has_cleaned = False  # the user has removed the outputs before a retry
-        self.stored_outputs = {}  # those of them that the job still sends, because it was not read again: name, text
+        self.stored_outputs = set()  # those of them that the job still sends, because it was not read again
         self.has_kept_results = False  # although a correction has changed their members
         self.has_outdated_result = False  # the user has chosen to go on with an old version of the input
 
@@ -252,8 +252,7 @@ class Round:
         rereads = failure["cause"] != "machine" or failure["rereads"]
         if failure["cleans"] and "convert" in self.edits and not self.late_edits:
             self.has_cleaned = True
-            for path in self.original.glob("out/*.txt"):
-                self.stored_outputs["out/" + path.name] = path.read_text()
+            self.stored_outputs |= {"out/" + path.name for path in self.original.glob("out/*.txt")}
             for top in self.local, self.original:
                 for path in top.glob("out/*.txt"):
                     path.unlink()
@@ -295,9 +294,9 @@ class Round:
         del self.items[failure["item"]]
         words = ["retry", "--skip=[%d]" % (failure["item"] + 1), "last"]
         if self.case["gives_up"] == "follow":
-            return self.check_withheld(self.zkq(*words, "--follow"), removed)
+            return self.check_missing(self.zkq(*words, "--follow"), removed)
         self.zkq(*words, "--wait")
-        return self.zkq("get", "--apply", "last")
+        return self.check_missing(self.zkq("get", "--apply", "last"), removed)
 
     def remove_files_of_member(self, failure):
         """Removes the old output of a failed member, and its input if that is damaged. Returns their names."""
@@ -308,17 +307,16 @@ class Round:
             (top / name).unlink()
         return names
 
-    def check_withheld(self, done, removed):
-        """The command fails if it leaves out a removed file that another member has returned as a possible output.
-        Apart from that, its files must be those of a success, so this returns it as one."""
-        patterns = [one for one in self.patterns if one not in (".", "*")]
+    def check_missing(self, done, removed):
+        """The command fails if it leaves out a removed file that a member has returned without writing it. Apart from
+        that, its files must be those of a success, so this returns it as one."""
         sent = [name for name in removed if matches(name, [self.send]) and not matches(name, self.excluded)]
-        withheld = sorted(name for name in sent if matches(name, patterns))
+        missing = sorted(name for name in sent if self.is_requested(name))
         message = re.search(r"not restored: ([^;]*);", done.stderr)
         if not message and done.returncode != 0:
             return done
-        if sorted(message[1].split(", ") if message else []) != withheld or withheld and done.returncode != 125:
-            raise Wrong("the files that were not restored are not reported", withheld)
+        if sorted(message[1].split(", ") if message else []) != missing or missing and done.returncode == 0:
+            raise Wrong("the files that were not restored are not reported", missing)
         if message and "are incomplete" not in done.stderr:
             done.returncode = 0
         return done
@@ -366,15 +364,16 @@ class Round:
         is_passed = self.form != "pipeline" or name == "out/report" or matches(name, self.case["passed"])
         return matches(name, patterns) and is_passed and not matches(name, ["cache"])
 
-    def find_unwritten(self, name):
-        """Returns the contents that a file must have if no applied result writes it, or None if it must be absent.
-
-        See "When a removed file comes back" in zkq-files(7): the last stage returns the old outputs that it was sent.
-        """
-        is_sent = self.form == "pipeline" and self.case["report_send"] == "." and not matches(name, self.excluded)
-        if is_sent and name in self.stored_outputs and matches(name, set(self.patterns) - {".", "*"}):
-            return self.before.get(name, self.stored_outputs[name])
-        return self.before.get(name)
+    def find_missing(self):
+        """Returns the removed outputs that a member has returned as they were sent."""
+        sends = [self.send] + [self.case["report_send"]] * (self.form == "pipeline")
+        patterns = [one.replace("{}", item) for one in self.patterns for item in self.items]
+        return [
+            name
+            for name in self.stored_outputs
+            if "." in sends and matches(name, patterns) and not matches(name, self.excluded)
+            if not (name in self.written and self.is_requested(name))
+        ]
 
     def find_excuse(self):
         """Returns why the work need not end with status 0, or None."""
@@ -384,6 +383,8 @@ class Round:
             return "the user has gone on with a result from an older input"
         if self.has_kept_results and (self.has_cleaned or "chmod" in self.edits and self.form == "pipeline"):
             return "the user has kept a result that has touched a removed or corrected file"
+        if self.find_missing():
+            return "the user has removed a returned file that no task has written"
         if self.has_unmatched_pattern():
             return "a pattern matches only files that the task has deleted"
         return None
@@ -478,7 +479,7 @@ class Round:
         if self.has_outdated_result:
             return
         for name in {*found, *self.before, *self.after}:
-            wanted = [self.after.get(name) if self.is_requested(name) else self.find_unwritten(name)]
+            wanted = [self.after.get(name) if self.is_requested(name) else self.before.get(name)]
             if done.returncode != 0:
                 wanted.append(self.before.get(name))
             if found.get(name) not in wanted:

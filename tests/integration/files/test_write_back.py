@@ -722,8 +722,9 @@ stages:
             )
             pathlib.Path(fixed).touch()
             os.unlink(client.path("out/1"))
-            done = client.zkq("retry", "-qf", *options, "last")
-            self.assertIn("1 sent file that you have since removed: out/1;", done.stderr)
+            done = client.zkq("retry", "-qf", *options, "last", code=125)
+            for done in done, client.zkq("get", "--apply", "last", code=1):
+                self.assertIn("1 sent file that you have removed was not restored: out/1;", done.stderr)
             client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
 
@@ -737,7 +738,7 @@ stages:
   own: {after: check, items: [a, b], shell: 'false {}', return: 'out/{}'}
   later: {after: all, shell: printf written >out/sub/new, return: out/sub/new}
 """
-        for code, named, restored in (99, "out/a/old", {"kept": "out/kept"}), (0, "out/a/old, out/kept", {}):
+        for code in 99, 0:
             client = self.new_client("out/a/old", "out/kept", "out/sub/new")
             fixed = client.directory + ".fixed"
             client.write("p.yaml", text % (fixed, code))
@@ -747,8 +748,8 @@ stages:
             pathlib.Path(fixed).touch()
             shutil.rmtree(client.path("out"))
             done = client.zkq("retry", "-qf", "last", code=125)
-            self.assertIn(" not restored: %s;" % named, done.stderr)
-            self.assertEqual(read_files(client.path("out")), {**restored, "sub/new": "written"})
+            self.assertIn(" not restored: out/a/old, out/kept;", done.stderr)
+            self.assertEqual(read_files(client.path("out")), {"sub/new": "written"})
             self.assertFalse(os.path.exists(client.path("out/a")))
             client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.path("out"))), ["a/old", "kept", "sub/new"])
@@ -803,7 +804,7 @@ stages:
         shutil.rmtree(client.path("out"))
         done = client.zkq("retry", "--follow", "last", code=125)
         self.assertIn("out/1 was changed both here and by the task", done.stderr)
-        self.assertEqual(read_files(client.path("out")), {"2": "new\n", "up-to-date": "out/up-to-date"})
+        self.assertEqual(read_files(client.path("out")), {"2": "new\n"})
 
     def test_no_member_restores_a_file_that_another_has_written(self):
         """Every member returns all of out. The outcome must not depend on the order of the members."""
@@ -822,7 +823,7 @@ stages:
                 os.unlink(client.path("out/up-to-date"))
                 if refusal == "edit":
                     client.write("out/edited", "mine")
-                wanted = read_files(client.directory) | {"out/up-to-date": "out/up-to-date"}
+                wanted = read_files(client.directory)
                 options = ["--env=X=1", "--keep-results"] * (refusal == "correction")
                 options += ["--trust-file"] * (not is_owner)
                 done = client.zkq("retry", "--follow", *options, job, code=125)
@@ -830,7 +831,7 @@ stages:
                 self.assertEqual(read_files(client.directory), wanted)
 
     def test_no_other_job_hides_a_removal_from_a_kept_result(self):
-        """One command retries two jobs. The other job restores the removed file, or writes the same contents."""
+        """One command retries two jobs. The other job returns the removed file as it was sent, or writes the same contents."""
         for action, is_first in itertools.product(["true", "test {} != 2 || echo new >out/removed"], [True, False]):
             with self.subTest(action=action, is_first=is_first):
                 client = self.new_client("out/removed")
@@ -846,15 +847,15 @@ stages:
                 order = jobs if is_first else reversed(jobs)
                 done = client.zkq("retry", "--follow", "--env=X=1", "--keep-results", *order, code=125)
                 self.assertIn(jobs[0] + "[1]: out/removed was changed both here and by the task", done.stderr)
-                if is_first and action == "true":
+                if action == "true":
                     self.assertEqual(read_files(client.directory), {})
 
-    def test_missing_input_does_not_postpone_a_result_that_cannot_restore_it(self):
+    def test_missing_input_does_not_postpone_a_result(self):
         client = self.new_client("in")
         script = "touch made{}; test {} = 1"
         job = client.zkq("submit", "-w", "--array=1-2", "--send=in", "--return=.", "--shell", script, code=1)
         os.unlink(client.path("in"))
-        client.zkq("retry", "--follow", job.stdout.strip(), code=1)
+        self.assertNotIn("not restored", client.zkq("retry", "--follow", job.stdout.strip(), code=1).stderr)
         self.assertEqual(read_files(client.directory), {"made1": ""})
 
     def test_get_spares_the_input_of_a_failed_job(self):
@@ -1015,7 +1016,9 @@ stages:
         client = self.new_client("out/a", "source")
         client.zkq("run", "--send=.", "--return=out", "--shell", "test $OK; touch out/b", code=1)
         os.unlink(client.path("out/a"))
-        client.zkq("retry", "--follow", "-eOK=1", "last")
+        advice = client.zkq("retry", "--follow", "-eOK=1", "last", code=125).stderr
+        self.assertEqual(read_files(client.path("out")), {"b": ""})
+        client.zkq(*re.search("'zkq (get .*)'", advice)[1].split())
         self.assertEqual(client.read("out/a"), "out/a")
         client.write("out/a", "another build")
         self.assertIn("out/a differs", client.zkq("get", "--force", "last", code=1).stderr)
