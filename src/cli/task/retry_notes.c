@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * retry_notes.c: passes the local notes of a task or job on to its retry.
+ */
+#include "config.h"
+
+#include "cli/task/retry_notes.h"
+
+#include "cli/define/reread.h"
+#include "cli/task/retry_state.h"
+#include "cli/trust/permit.h"
+
+static const char *
+get_first_id(const json_t *item)
+{
+	return get_string_or(json_object_get(item, "lineage"), "first_try", get_string(item, "id"));
+}
+
+static bool
+load_schedule_permit(const json_t *item)
+{
+	json_t *reply;
+
+	if (!get_string(item, "schedule") || !declared_has_patterns(item))
+		return false;
+
+	json_t *request = json_pack("{ss si}", "name", get_string(item, "schedule"), "history", 0);
+
+	cli_try("schedule.list", copy_members(request, item, "queue"), NULL, NULL, &reply);
+	return permit_load_schedule(get_element(reply, "items", 0));
+}
+
+bool
+retry_load_permit(const json_t *item)
+{
+	permit_reset();
+
+	const bool has_own_schedule = load_schedule_permit(item);
+	const bool has_own_task = permit_load_task(get_string(item, "queue"), get_first_id(item));
+
+	declared_add(permit_get_declared(), json_object_get(retry.own, get_string_or(item, "id", "")));
+	return has_own_schedule || has_own_task;
+}
+
+/* Returns the new send options of a retry, or NULL if they are unknown. noted_id is an earlier try that has a note. */
+static json_t *
+find_send_options(const char *old_id, const char *noted_id)
+{
+	const json_t *item = json_object_get(retry.preview, old_id);
+	const bool is_new = item || json_object_get(retry.definitions, old_id);
+	json_t *found = is_new ? json_object() : permit_get_send_options(noted_id);
+
+	if (found)
+		declared_add_send_options(found, item ? item : json_object_get(retry.own, old_id));
+	return found;
+}
+
+void
+retry_inherit_notes(const char *old_id, const char *new_id)
+{
+	const json_t *old = json_object_get(retry.old, old_id);
+	const json_t *definition = json_object_get(retry.definitions, old_id);
+	const struct origin origin = reread_get_origin(old);
+
+	permit_load_inputs(old_id);
+	const char *noted_id = permit_get_start(old_id).tv_sec ? old_id : get_first_id(old);
+
+	if (permit_get_start(noted_id).tv_sec) {
+		json_auto_t *send_options = find_send_options(old_id, noted_id);
+
+		retry_load_permit(old);
+		permit_load_try(noted_id);
+		permit_add_source(old_id);
+		if (definition)
+			permit_add_sources(origin.queue, definition);
+		if (!definition || retry.keep_results)
+			permit_keep_read_time(noted_id);
+		permit_save_try(new_id, permit_has_own_items(old_id), send_options);
+		permit_save_paths(new_id);
+		permit_link_retry(old_id, new_id);
+	}
+	if (!json_object_get(retry.own, old_id))
+		return;
+
+	const bool has_own_origin = origin_is_own(&origin);
+
+	if (has_own_origin && definition)
+		reread_save(origin.queue, definition);
+	if ((retry_load_permit(old) || has_own_origin) && json_object_size(permit_get_declared()))
+		permit_save_task(origin.queue, get_first_id(old));
+}
