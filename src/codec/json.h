@@ -207,6 +207,11 @@ bool task_has_files(const struct task_spec *spec);
  * compared without the modification times of their files.
  */
 void task_strip_archives(struct json_t *value);
+/*
+ * Removes the sources with "sent_only" from "receive_stages", without modifying that array. They follow from the other
+ * fields, so a comparison must not depend on whether a task has them.
+ */
+void task_strip_updates(struct json_t *task);
 
 struct job_plan;
 /* Called after each member of a job. Returns whether to continue. */

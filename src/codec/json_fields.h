@@ -345,5 +345,7 @@ void decode_job_result(struct reader *reader, void *record);
 /* The fields "receive", "receive_each", "receive_optional" and "receive_stages" of a struct task_spec. */
 void encode_receive(struct text *text, const void *record);
 void decode_receive(struct reader *reader, void *record);
+/* Returns task_spec.receive after task_strip_updates(), in the arena. */
+const char *receive_without_updates(struct arena *arena, const char *receive);
 /* Adds the tasks in "receive" to when->after. Call it after the dependencies have been decoded. */
 void imply_dependencies(struct reader *reader, struct start_rule *when);

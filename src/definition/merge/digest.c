@@ -14,6 +14,7 @@
 
 #include "base/sha256.h"
 #include "base/words.h"
+#include "codec/json.h"
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
 
@@ -98,6 +99,7 @@ select_fields(const json_t *task, const json_t *shared)
 	}
 
 	json_object_del(fields, "v");
+	task_strip_updates(fields);
 
 	const bool has_own_files = add_checksums(fields, normal);
 	if (!has_own_files && get_bool(normal, "job_files"))

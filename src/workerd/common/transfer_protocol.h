@@ -30,8 +30,10 @@ enum object_kind {
 	OBJECT_ARCHIVE = INPUT_ARCHIVE,
 	OBJECT_STDIN = INPUT_STDIN,
 	OBJECT_FILE = INPUT_FILE,
-	OBJECT_OFFER,    /* only the manifest of a tree, to which the transfer answers; see kept.h */
-	OBJECT_RECEIVED, /* a tree that another task has returned; these come last */
+	OBJECT_OFFER, /* only the manifest of a tree, to which the transfer answers; see kept.h */
+	/* These come last: */
+	OBJECT_QUERY,    /* only the manifest of a tree; the transfer answers which entries belong to the sent files */
+	OBJECT_RECEIVED, /* a tree that another task has returned */
 };
 
 /* In the stream from the stager (feed.h): the header of size bytes. For a tree, its contents follow those. */
@@ -41,9 +43,9 @@ struct transfer_object {
 	char name[NAME_MAX + 1];
 };
 
-/* The answer of a transfer for each entry of an OBJECT_OFFER. One more byte ends the answers. */
+/* The answer of a transfer for each entry of an OBJECT_OFFER or OBJECT_QUERY. One more byte ends the answers. */
 enum kept_answer {
-	KEPT_PROVIDED = 'n',
+	KEPT_PROVIDED = 'n', /* or, for a query, not wanted */
 	KEPT_WANTED = 'y',
 	KEPT_MISSING = 'k', /* it is wanted and will be kept, so other transfers should wait for it */
 };

@@ -13,3 +13,7 @@
  * Returns ZKQ_OK, or ZKQ_EINVAL after setting the "message" and the "index" of call->error.
  */
 int graph_number(struct zkq_call *call, json_t *job);
+/* Returns whether the stage other is an array with the same indexes as the stage. */
+bool graph_has_same_indexes(const json_t *stage, const json_t *other);
+/* Returns from how many members of its job one member of the task of a stage receives files. */
+int64_t graph_count_sources(const json_t *task);

@@ -16,8 +16,8 @@
  */
 int job_prepare(struct zkq_call *call, const char *queue, const json_t *job, enum task_source source,
     struct job_plan *plan, json_t **numbered);
-/* The first step of job_prepare(): brings a job, which may be a shallow copy, into its numbered form. */
-int job_normalize(struct zkq_call *call, json_t *job, enum task_source source);
+/* The first step of job_prepare(): brings a job, which may be a shallow copy, into its numbered form. May block. */
+int job_normalize(struct zkq_call *call, const char *queue, json_t *job, enum task_source source);
 /*
  * Submits a prepared job, and blocks until it has an outcome. On success, adds "id", "size" and "existed" to reply.
  * After ZKQ_EUNKNOWN, call->error has the "id" that the job would have. After any other error, no member ever runs.

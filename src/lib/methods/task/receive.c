@@ -384,24 +384,14 @@ check_counterparts(struct check *check, const json_t *stage, const char *id, boo
 	return check_source(check, id, list_indexes(call, stage, 0));
 }
 
-/*
- * Checks the members of one stage that a retry receives from but does not repeat. known marks those that need no check.
- */
+/* Checks members that a retry receives from but does not repeat. numbers may be NULL. */
 static int
-check_earlier_stage(struct check *check, const char *retry_of, const char *wanted, bool *known)
+check_earlier_sources(struct check *check, const char *retry_of, const char *numbers)
 {
-	struct number_list numbers = { 0 };
-
-	EACH_NUMBER (number, wanted) {
-		if (!known[number])
-			numbers_add(&check->sources.call->arena, &numbers, number, number);
-		known[number] = true;
-	}
-
-	if (!numbers.text)
+	if (!numbers)
 		return ZKQ_OK;
 
-	int error = select_sources(check, retry_of, numbers.text);
+	int error = select_sources(check, retry_of, numbers);
 	if (error == ZKQ_OK)
 		error = sources_read(&check->sources, 0, retry_of, NEED_ANY_END);
 	if (error == ZKQ_OK && check->check_files)
@@ -409,10 +399,64 @@ check_earlier_stage(struct check *check, const char *retry_of, const char *wante
 	return error;
 }
 
-/* Adds to the array "lost" the label of each stage whose files this stage receives, if they are gone. */
-static int
-find_lost_stages(struct check *check, const char *retry_of, const json_t *stage, bool *known, json_t *lost)
+/* Marks the wanted members as known, and returns the numbers of those that were not, or NULL. */
+static const char *
+take_unknown(struct arena *arena, const char *wanted, bool *known)
 {
+	struct number_list numbers = { 0 };
+
+	EACH_NUMBER (number, wanted) {
+		if (!known[number])
+			numbers_add(arena, &numbers, number, number);
+		known[number] = true;
+	}
+	return numbers.text;
+}
+
+/* Returns the numbers from the first member of a row of the lineage to before that of the next one, or NULL. */
+static const char *
+select_row(struct arena *arena, const char *numbers, const json_t *row, const json_t *next)
+{
+	const long first = atol(get_string_or(row, "numbers", ""));
+	const long end = next ? atol(get_string_or(next, "numbers", "")) : MEMBER_NUMBER_MAX + 1;
+	struct number_list selected = { 0 };
+
+	EACH_NUMBER (number, numbers)
+		if (number >= first && number < end)
+			numbers_add(arena, &selected, number, number);
+	return selected.text;
+}
+
+/* A source with "sent_only" has no label, because it can stand for many stages. The lineage has their names. */
+static int
+name_lost_stages(struct check *check, const json_t *job, const char *numbers, json_t *lost)
+{
+	const json_t *table = json_object_get(json_object_get(job, "lineage"), "digests");
+
+	EACH_ITEM (row, table) {
+		const char *own =
+		    select_row(&check->sources.call->arena, numbers, row, json_array_get(table, row_index + 1));
+		const char *name = get_string_or(row, "stage", "STAGE");
+		const int error =
+		    check_earlier_sources(check, get_string(job, "retry_of"), contains_string(lost, name) ? NULL : own);
+
+		if (error == ZKQ_ENOENT)
+			add_string(lost, name);
+		else if (error != ZKQ_OK)
+			return error;
+	}
+	return json_array_size(lost) > 0 ? ZKQ_OK : ZKQ_ENOENT;
+}
+
+/*
+ * Adds to the array "lost" the label of each stage whose files this stage receives, if they are gone. known marks the
+ * members that need no check.
+ */
+static int
+find_lost_stages(struct check *check, const json_t *job, const json_t *stage, bool *known, json_t *lost)
+{
+	struct zkq_call *call = check->sources.call;
+
 	EACH_ITEM (source, json_object_get(json_object_get(stage, "task"), "receive_stages")) {
 		const int64_t offset = get_int(source, "offset", -1); /* only with "receive_each" */
 		const char *label = get_string_or(source, "label", "");
@@ -421,14 +465,19 @@ find_lost_stages(struct check *check, const char *retry_of, const json_t *stage,
 		if (contains_string(lost, label))
 			continue;
 		if (offset >= 0)
-			wanted = list_indexes(check->sources.call, stage, offset);
+			wanted = list_indexes(call, stage, offset);
+		wanted = take_unknown(&call->arena, wanted, known);
 
-		int error = call_yield(check->sources.call);
+		int error = call_yield(call);
 		if (error == ZKQ_OK)
-			error = check_earlier_stage(check, retry_of, wanted, known);
-		if (error == ZKQ_ENOENT)
+			error = check_earlier_sources(check, get_string(job, "retry_of"), wanted);
+		if (error == ZKQ_ENOENT && get_bool(source, "sent_only")) {
+			error = name_lost_stages(check, job, wanted, lost);
+		} else if (error == ZKQ_ENOENT) {
 			add_string(lost, label);
-		else if (error != ZKQ_OK)
+			error = ZKQ_OK;
+		}
+		if (error != ZKQ_OK)
 			return error;
 	}
 	return ZKQ_OK;
@@ -436,7 +485,7 @@ find_lost_stages(struct check *check, const char *retry_of, const json_t *stage,
 
 /* If files are gone, the error lists the stages that have to run again as "from". */
 static int
-check_earlier_members(struct check *check, const json_t *stages, const struct job_plan *plan)
+check_earlier_members(struct check *check, const json_t *job, const struct job_plan *plan)
 {
 	struct zkq_call *call = check->sources.call;
 	bool *known = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *known);
@@ -447,8 +496,8 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 	EACH_NUMBER (number, plan->numbers)
 		known[number] = true;
 
-	EACH_ITEM (stage, stages) {
-		error = find_lost_stages(check, plan->retry_of, stage, known, lost);
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		error = find_lost_stages(check, job, stage, known, lost);
 		if (error != ZKQ_OK)
 			break;
 	}
@@ -534,7 +583,7 @@ receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job,
 	if (error == ZKQ_OK && check.members > 0)
 		error = admit_job(&check, plan);
 	if (error == ZKQ_OK && plan->passes_files && plan->retry_of)
-		error = check_earlier_members(&check, stages, plan);
+		error = check_earlier_members(&check, job, plan);
 	if (error == ZKQ_OK && plan->retry_of)
 		error = call_connect(call);
 	if (error == ZKQ_OK)
