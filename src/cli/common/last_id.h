@@ -24,3 +24,9 @@ void last_id_add_note(const char *file, const char *key, const char *text);
 /* Calls on_note for each note in such a file, the oldest first. */
 void last_id_read_notes(const char *file, void (*on_note)(void *context, const char *key, const char *text),
     void *context);
+/*
+ * Opens a note that has a file of its own, so that no other note displaces it. kind is a short word for its directory
+ * beside the file of the ids, and key is its name there. flags are those of open(2). With O_CREAT, the notes of this
+ * kind that were not written for keep_days are removed. Returns a descriptor, which the caller closes, or -1.
+ */
+int last_id_open_note(const char *kind, const char *key, int flags, int keep_days);
