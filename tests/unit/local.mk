@@ -6,6 +6,7 @@ UNIT_TESTS = \
 	%D%/test_capacity \
 	%D%/test_capture \
 	%D%/test_cgroup \
+	%D%/test_changes \
 	%D%/test_channel \
 	%D%/test_checks \
 	%D%/test_condition \
@@ -93,6 +94,7 @@ EXTRA_DIST += %D%/support.h
 	tests/audit/script.h
 %C%_test_cgroup_SOURCES = %D%/test_cgroup.c tests/integration/harness/hide_files.c
 %C%_test_conf_SOURCES = %D%/test_conf.c src/base/conf.c
+%C%_test_changes_SOURCES = %D%/test_changes.c src/workerd/unprivileged/transfer/changes.c
 %C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
 %C%_test_health_SOURCES = %D%/test_health.c src/workerd/root/runner/health.c
 %C%_test_parent_SOURCES = %D%/test_parent.c src/dispatcher/parent.c
@@ -118,6 +120,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_crontab_LDADD = libcli.a $(LDADD)
 %C%_test_trusted_path_LDADD = libcli.a $(LDADD)
 %C%_test_write_back_LDADD = libcli.a $(LDADD)
+%C%_test_changes_LDFLAGS = -Wl,--wrap=fstat,--wrap=futimens,--wrap=usleep
 %C%_test_disk_LDFLAGS = -Wl,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
 	-Wl,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \
 	-Wl,--wrap=read,--wrap=renameat,--wrap=statx,--wrap=unlinkat,--wrap=write

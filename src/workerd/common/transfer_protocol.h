@@ -88,7 +88,7 @@ struct transfer_request {
 	bool has_fd[TRANSFER_FDS], is_reused;
 	mode_t umask;
 	uint64_t memory_bytes; /* the limit of the helper, which is that of the task; 0 = none */
-	size_t archive_len, list_count, share_count;
+	size_t archive_len, pattern_count, send_each_count, share_count;
 };
 
 enum request_string {
@@ -98,7 +98,7 @@ enum request_string {
 	STRING_ID,
 	STRING_STDOUT,
 	STRING_STDERR,
-	STRING_LIST, /* the patterns, or the paths of send_each; the shared paths follow */
+	STRING_LIST, /* the patterns; the paths of send_each and of share follow, and each list ends with "" */
 };
 
 struct transfer_reply {

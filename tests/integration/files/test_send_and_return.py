@@ -654,6 +654,20 @@ class Workers(unittest.TestCase):
             self.assertEqual(worker.process.wait(240), 0)
             self.assertEqual(glob.glob(worker.state_dir + "/scratch/*/"), [])
 
+    def test_quick_rewrite_with_coarse_file_times(self):
+        # With small inodes, ext4 stores whole seconds.
+        with diskimage.mounted(options=["-I", "128"]) as disk, Cluster() as cluster:
+            client = Client(cluster, "client")
+            cluster.dispatcher("d1")
+            cluster.worker("w1", extra=["--state-dir=%s/state" % disk, "--min-disk=1M"])
+            cluster.ready(1)
+            for name, text in ("v1", "one"), ("v2", "two"), ("out", "one"):
+                client.write(name, text)
+                os.utime(client.path(name), (1e9, 1e9))
+            job = client.submit("--array=1-2", "--send=.", "--return=out", "--", "cp", "-p", "v{}", "out")
+            client.zkq("wait", job)
+            self.assertIn("both have changed out, differently", client.zkq("get", "--force", job, code=1).stderr)
+
     def test_crash_leaves_no_scratch_directory(self):
         with Cluster(short_timeouts=True) as cluster:
             client = Client(cluster, "client")

@@ -10,11 +10,12 @@ from harness.conditions import succeeds
 SIZE = 320 << 20  # of a sparse file; XFS needs 300 MiB
 
 
-def mount(directory, kind="ext4"):
-    """Mounts a new file system on the directory. Returns False if that is not possible here."""
+def mount(directory, kind="ext4", options=()):
+    """Mounts a new file system on the directory. options are for mkfs. Returns False if that is not possible here."""
     with tempfile.NamedTemporaryFile(prefix="zkq-image-") as image:
         image.truncate(SIZE)
-        return succeeds("mkfs." + kind, "-q", image.name) and succeeds("mount", "-o", "loop", image.name, directory)
+        is_made = succeeds("mkfs." + kind, "-q", *options, image.name)
+        return is_made and succeeds("mount", "-o", "loop", image.name, directory)
 
 
 def freeze(directory):
@@ -28,10 +29,10 @@ def thaw(directory):
 
 
 @contextlib.contextmanager
-def mounted(kind="ext4"):
+def mounted(kind="ext4", options=()):
     """Yields the mount point of a new file system, or skips the test."""
     with tempfile.TemporaryDirectory(prefix="zkq-disk-") as directory:
-        if not mount(directory, kind):
+        if not mount(directory, kind, options):
             raise unittest.SkipTest("needs mkfs.%s and permission to mount a loop device (root)" % kind)
         try:
             yield directory

@@ -27,6 +27,12 @@ struct changes {
 void changes_describe(struct manifest *placed);
 /* Does that, and writes the entries, which include the deletions that have been received, to the file fd. */
 bool changes_save_given(struct manifest *placed, int fd, struct manifest_report *report);
+/*
+ * Call this before the task starts, with the saved entries and their file. A task that writes the same contents and
+ * mtime again changes only the ctime. So if the NULL-terminated patterns cover a file that was placed in the present
+ * tick of the file system's clock, this waits for the next tick: usually 4 ms or less, and never more than 3 seconds.
+ */
+void changes_await_tick(const struct manifest *given, char *const *patterns, int fd);
 /* Reads that file into an empty manifest, which the caller frees. fd is -1 if the task was given no files. */
 bool changes_load_given(struct manifest *given, int fd, struct manifest_report *report);
 /* Returns the borrowed path of a shared file below directory_fd that some task has written to, or NULL. */

@@ -300,11 +300,22 @@ write_string(FILE *out, const char *string)
 	fprintf(out, "%s%c", string ? string : "", '\0');
 }
 
+/* Writes the strings of a list, which may be NULL, and then an empty one. Returns the length of the list. */
+static size_t
+write_list(FILE *out, const char *const *list)
+{
+	size_t count = 0;
+
+	while (list && list[count])
+		write_string(out, list[count++]);
+	write_string(out, NULL);
+	return count;
+}
+
 /* Sets the first of fds to a new file with the request, or to -1 with errno. Returns the number of descriptors. */
 static int
 build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t *size)
 {
-	const char *const *list = conf->kind == TRANSFER_UNPACK ? conf->send_each : conf->patterns;
 	struct transfer_request request;
 	char *data;
 	FILE *out = xcheck(open_memstream(&data, size));
@@ -328,11 +339,9 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	write_string(out, conf->id);
 	write_string(out, conf->output_files[0]);
 	write_string(out, conf->output_files[1]);
-	for (; list && *list; list++, request.list_count++)
-		write_string(out, *list);
-	write_string(out, NULL);
-	for (list = conf->share; list && *list; list++, request.share_count++)
-		write_string(out, *list);
+	request.pattern_count = write_list(out, conf->patterns);
+	request.send_each_count = write_list(out, conf->send_each);
+	request.share_count = write_list(out, conf->share);
 	if (ferror(out) || fclose(out) != 0)
 		out_of_memory();
 	fds[0] = spawn_input(memcpy(data, &request, sizeof request), *size);

@@ -26,8 +26,9 @@ struct transfer_conf {
 	const char *queue;
 	const struct confinement *confinement; /* the task's; its cgroup is not used */
 	const char *directory;
-	int fds[TRANSFER_FDS];    /* <= 0 = none; the caller keeps ownership */
-	const char *const *share; /* the field of the task */
+	int fds[TRANSFER_FDS];       /* <= 0 = none; the caller keeps ownership */
+	const char *const *share;    /* the field of the task */
+	const char *const *patterns; /* glob patterns of the files that the task returns from directory */
 	transfer_callback *on_done;
 	void *context;
 
@@ -42,7 +43,6 @@ struct transfer_conf {
 	/* For TRANSFER_COLLECT: */
 	const char *id;                /* of the task */
 	const char *scratch_directory; /* the one to restore */
-	const char *const *patterns;   /* glob patterns of the files to pack */
 	const char *output_files[2];   /* each may be NULL */
 };
 
