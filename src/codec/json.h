@@ -104,6 +104,7 @@ struct task_spec {
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
 	const char *person;     /* see task_find_person(); it is encoded as a part of the lineage */
+	int64_t accepted_ms;    /* see struct rec_task; it is a part of the lineage too */
 	const char *lineage;    /* a JSON object with what retries need (PROTOCOL.md); NULL = none */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */

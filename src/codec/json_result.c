@@ -336,14 +336,15 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "error_line", error_line), FIELD(rec_result, "submitter", submitter),
 	FIELD(rec_result, "person", person), TIME(rec_result, "submitted", submitted_wall_ms),
-	FIELD(rec_result, "command", command), OWN(write_item, read_item), FIELD(rec_result, "hook_of", hook_of),
-	FIELD(rec_result, "schedule", schedule), FIELD(rec_result, "scheduled_time", scheduled_time),
-	FIELD(rec_result, "date", date), FIELD(rec_result, "time_of_day", time_of_day),
-	FIELD(rec_result, "variant", variant), FIELD(rec_result, "description", description),
-	FIELD(rec_result, "held", held), TIME(rec_result, "start_at", start_at_ms),
-	FIELD(rec_result, "skipped_for", skipped_for), FIELD(rec_result, "cancelled_by", cancelled_by),
-	FIELD(rec_result, "by", by), TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task),
-	OWN(encode_job_result, decode_job_result), END };
+	TIME(rec_result, "accepted", accepted_ms), FIELD(rec_result, "command", command), OWN(write_item, read_item),
+	FIELD(rec_result, "hook_of", hook_of), FIELD(rec_result, "schedule", schedule),
+	FIELD(rec_result, "scheduled_time", scheduled_time), FIELD(rec_result, "date", date),
+	FIELD(rec_result, "time_of_day", time_of_day), FIELD(rec_result, "variant", variant),
+	FIELD(rec_result, "description", description), FIELD(rec_result, "held", held),
+	TIME(rec_result, "start_at", start_at_ms), FIELD(rec_result, "skipped_for", skipped_for),
+	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
+	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), OWN(encode_job_result, decode_job_result),
+	END };
 
 /* ---- retry records ---- */
 

@@ -19,7 +19,7 @@
 struct merged_entry {
 	struct manifest_entry entry;
 	int source;
-	int64_t submitted_ms;
+	int64_t submitted_ms, accepted_ms;
 	UT_hash_handle hh;
 };
 
@@ -51,6 +51,7 @@ add_entry(struct manifest_merge *merge, const struct manifest_entry *entry, int 
 	manifest_add(&copy, entry);
 	merged->source = source;
 	merged->submitted_ms = merge->submitted_ms;
+	merged->accepted_ms = merge->accepted_ms;
 	HASH_ADD_KEYPTR(hh, merge->entries, merged->entry.path, strlen(merged->entry.path), merged);
 	merge->count++;
 	merge->bytes += entry->size;
@@ -183,6 +184,15 @@ manifest_merge_find(const struct manifest_merge *merge, const char *path, int *s
 	return merged ? &merged->entry : NULL;
 }
 
+/* A time of one kind is never compared with one of the other, because the clocks may differ. */
+static bool
+was_submitted_before(const struct manifest_merge *merge, const struct merged_entry *known)
+{
+	if (merge->accepted_ms && known->accepted_ms)
+		return merge->accepted_ms < known->accepted_ms;
+	return merge->submitted_ms < known->submitted_ms;
+}
+
 static enum entry_order
 order_new_entry(const struct manifest_merge *merge, const struct manifest_entry *entry,
     const struct merged_entry *known)
@@ -190,7 +200,7 @@ order_new_entry(const struct manifest_merge *merge, const struct manifest_entry 
 	if (!known)
 		return ORDER_NEWER;
 	if (!entry->provenance && !known->entry.provenance && !manifest_same(entry, &known->entry))
-		return merge->submitted_ms < known->submitted_ms ? ORDER_OLDER : ORDER_NEWER;
+		return was_submitted_before(merge, known) ? ORDER_OLDER : ORDER_NEWER;
 	return manifest_merge_order(entry, &known->entry);
 }
 

@@ -22,7 +22,10 @@
 
 /* Initialize it with zeros. */
 struct manifest_merge {
-	int64_t submitted_ms;         /* when the next source was submitted; the caller may set it before each one */
+	/* The caller may set these before each source, from the fields of its result: */
+	int64_t submitted_ms; /* usually on the clock of its client */
+	int64_t accepted_ms;  /* on the clock of ZooKeeper; 0 in a result of version 1.2 or earlier */
+
 	struct merged_entry *entries; /* private */
 	size_t count;                 /* the number of distinct paths */
 	uint64_t bytes;               /* the total size of the files */

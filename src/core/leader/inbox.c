@@ -77,7 +77,7 @@ struct inbox_task {
 	int priority;
 	struct start_rule when;
 	char *when_strings; /* storage for the strings of 'when' */
-	int64_t ctime_ms;
+	int64_t ctime_ms, accepted_ms;
 	uint64_t class_hash, key_hash;
 	char *class_text;
 	char *key; /* idempotency key, or NULL */
@@ -247,6 +247,7 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	task->priority = record->priority;
 	task->when_strings = start_rule_copy(&record->when, &task->when);
 	task->ctime_ms = reply->stat.ctime_ms;
+	task->accepted_ms = task_acceptance_time(record, task->ctime_ms);
 	task->class_hash = record->class_hash;
 	task->key_hash = record->key_hash;
 	task->key = xstrdup(record->key);
@@ -547,6 +548,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 			.len = task->len,
 			.set_at = true,
 			.at_wall_ms = task->ctime_ms,
+			.accepted_ms = task->accepted_ms,
 			.priority = task->priority,
 			.class_hash = task->class_hash,
 			.key_hash = task->key_hash,

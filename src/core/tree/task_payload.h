@@ -33,6 +33,7 @@ struct task_payload {
 	char *name;                         /* display name, or NULL */
 	char *submitter, *person, *command; /* as in struct rec_task */
 	int64_t submitted_ms;               /* from task_submission_time(); 0 = unknown */
+	int64_t accepted_ms;                /* from task_acceptance_time() */
 	struct retry_record *retry_record;  /* the retry record, or NULL */
 	const struct hooks *hooks;          /* in arena; NULL = none */
 	struct arena arena;

@@ -125,6 +125,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.submitter = payload_of(claim)->submitter,
 		.person = payload_of(claim)->person,
 		.submitted_wall_ms = payload_of(claim)->submitted_ms,
+		.accepted_ms = claim->outcome.files_bytes ? payload_of(claim)->accepted_ms : 0,
 		.command = payload_of(claim)->command,
 		.definition = payload_of(claim)->redirects ? payload_text(worker, claim, &(size_t){ 0 }) : NULL,
 		.message = claim->message,

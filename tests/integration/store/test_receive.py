@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files between tasks and stages: --receive, from the store and from the workers."""
+import glob
 import hashlib
 import json
 import shutil
 import unittest
 
-from harness import pinned, stories, teamcase
-from harness.httpclient import serve
+from harness import inbox, pinned, stories, teamcase
+from harness.httpclient import Web, serve
 from harness.stories import Cluster
 from harness.userdir import Client
+
+FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 
 
 def stage(label, script, returns=None, **fields):
@@ -249,6 +252,43 @@ class Receive(unittest.TestCase):
             client.zkq("wait", job, code=int(run != "d"))
             self.assertEqual(client.zkq("logs", job + "/merge").stdout.split(), merged.split())
         self.assertEqual(client.zkq("run", "--receive", job, "cat", "rows", "p2").stdout, "a\nac\n")
+
+    @unittest.skipUnless(FAKETIME, "faketime is missing")
+    def test_later_submission_wins_despite_a_slow_clock(self):
+        client, job = self.client, ["--send=data", "--return=data", "--shell"]
+        slow = {
+            "LD_PRELOAD": FAKETIME[0],
+            "FAKETIME": "-600",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "NO_FAKE_STAT": "1",
+            "ASAN_OPTIONS": client.environment().get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        }
+        client.write("data/rate", "wrong")
+        held = client.submit("--hold", *job, "true")
+        array = client.submit("--array=1-2", *job, "test {} = 1 || grep -q right data/rate")
+        failed = client.submit("--hold", *job, "grep -q right data/rate")
+        client.zkq("update", "--priority=1", failed)
+        client.zkq("release", failed)
+        client.zkq("wait", array, failed, code=1)
+        client.write("data/rate", "right")
+        other = client.zkq("submit", *job, "true", env=slow).stdout.strip()
+        retry = client.zkq("retry", "--wait", "--reread", "--keep-results", array, env=slow).stdout.strip()
+        # An update copies a task to a newer znode, which must not make it the later submission.
+        client.zkq("update", "--priority=1", held)
+        client.zkq("release", held)
+        # The time that an update has recorded must not count for a retry.
+        again = client.zkq("retry", "--reread", failed, env=slow).stdout.strip()
+        for sources in retry, f"{held},{other}", f"{held},{again}":
+            self.assertEqual(client.zkq("run", "--receive", sources, "cat", "data/rate").stdout, "right", sources)
+        self.assertGreater(self.cluster.result(again)["accepted"], self.cluster.result(other)["accepted"])
+        web = Web(self.cluster)
+        self.addCleanup(web.terminate)
+        self.assertEqual(web.curl("/v1/tasks/%s/files?path=data/rate" % retry).stdout, "right")
+
+    def test_task_from_the_inbox_keeps_its_time(self):
+        names = [inbox.put(self.cluster, {"argv": ["touch", "a"], **more}) for more in ({"return": ["a"]}, {})]
+        with_files, without = (self.cluster.result(inbox.moved_id(self.cluster, name)) for name in names)
+        self.assertEqual((with_files["accepted"], without.get("accepted")), (with_files["submitted"], None))
 
     def test_retry_of_separate_submissions(self):
         client = self.client
