@@ -35,6 +35,15 @@ history_use_allow(json_t *request)
 		put_string(request, "auto_history", history_use.automatic == SEARCH_OR_WARN ? "optional" : "required");
 }
 
+void
+history_use_allow_displaced(json_t *request)
+{
+	if (history_use.automatic != SEARCH_OR_FAIL || !history_use_is_automatic())
+		return;
+	history_use_allow(request);
+	put_bool(request, "history", false);
+}
+
 /* A queue can have dozens of losses, so one line covers all of them. */
 static void
 report_losses(const json_t *losses)

@@ -37,6 +37,11 @@ bool history_use_reaches_back(const json_t *request);
 /* If the command may search unasked, lets a request with a selector search the history as far as needed. */
 void history_use_allow(json_t *request);
 /*
+ * Like history_use_allow(), but only for the results that would be in ZooKeeper if its memory had sufficed. A command
+ * that may merely warn about the history does without them.
+ */
+void history_use_allow_displaced(json_t *request);
+/*
  * Prints on standard error what a reply, which may be NULL, has noted about the history: that it was left out, is
  * unreadable, or has lost records. word is the name that was looked up, or NULL for a list.
  */

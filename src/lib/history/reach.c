@@ -38,6 +38,14 @@ find_spill_note(struct reach reach)
 	return &reach.done->record.removals;
 }
 
+int64_t
+reach_kept_since(const struct zkq_call *call, struct reach reach)
+{
+	if (!has_record(reach.settings))
+		return 0;
+	return MAX(ensemble_clock_now(call->handle) - reach.settings->record.queue.retain_age_ms, 0);
+}
+
 bool
 reach_has_records(const struct zkq_call *call, struct reach reach, int64_t job_ms)
 {
@@ -45,8 +53,7 @@ reach_has_records(const struct zkq_call *call, struct reach reach, int64_t job_m
 
 	if (!note || note->spilled_ms <= 0)
 		return reach_has_history(reach);
-	return MAX(note->spilled_ms, job_ms) >
-	    ensemble_clock_now(call->handle) - reach.settings->record.queue.retain_age_ms;
+	return MAX(note->spilled_ms, job_ms) > reach_kept_since(call, reach);
 }
 
 int

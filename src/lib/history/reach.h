@@ -25,6 +25,8 @@ bool reach_has_history(struct reach reach);
  * job_ms is the end of a job whose members are wanted, the current time if that job is live, or 0.
  */
 bool reach_has_records(const struct zkq_call *call, struct reach reach, int64_t job_ms);
+/* Returns the earliest end of a task whose result is still within the keep time of the queue, or 0. */
+int64_t reach_kept_since(const struct zkq_call *call, struct reach reach);
 /* Reads a queue, and sets *has_records to reach_has_records(). Blocks, and returns an error of call_await(). */
 int reach_check_queue(struct zkq_call *call, const char *queue, int64_t job_ms, bool *has_records);
 /*

@@ -48,7 +48,9 @@ class Spill(unittest.TestCase):
         self.start("--tree-memory=1M")
         task = self.client.submit("--wait", "--name=report", "--return=out", "--shell", "seq 1000 | tee out")
         job = self.client.submit("--wait", "--array=1-2", "--return=out{}", "--shell", "echo {} >out{}")
-        count = 3 + self.displace(task, job.split(".")[-1])
+        cancelled = self.client.submit("--hold", "--name=gate", "true")
+        self.zkq("cancel", cancelled)
+        count = 4 + self.displace(task, cancelled, job.split(".")[-1])
         self.worker.terminate()
 
         self.zkq("prune", "--unused-for=1m")
@@ -61,8 +63,10 @@ class Spill(unittest.TestCase):
         )
         self.assertIn(task, self.zkq("show", "--since=1h", "report").stdout)
         self.assertIn("add --history", self.zkq("status", "--all", "--name=report").stderr)
-        listed = self.zkq("results", "--since=1h", "--no-header", "--output=task_id")
-        self.assertEqual((len(set(listed.stdout.split())), listed.stderr), (count, ""))
+        for selector in "--since=1h", "--ended":
+            listed = self.zkq("results", selector, "--no-header", "--output=task_id")
+            self.assertEqual((len(set(listed.stdout.split())), listed.stderr), (count, ""))
+        self.zkq("wait", "-q", "--name=gate", "--state=cancelled", code=125)
         usage = json.loads(self.zkq("usage", "--json").stdout)
         self.assertEqual((usage["total"]["tasks"], usage["missing"]), (count, []))
         self.zkq("show", UNKNOWN, code=1)
