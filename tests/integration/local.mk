@@ -144,6 +144,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_arrays.py \
 	%D%/jobs/test_give_up.py \
 	%D%/jobs/test_ids.py \
+	%D%/jobs/test_moved_items.py \
 	%D%/jobs/test_newest_files.py \
 	%D%/jobs/test_receive_optional.py \
 	%D%/jobs/test_rolling.py \

@@ -7,6 +7,7 @@
 #include "cli/task/retry_advice.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "cli/common/cli.h"
 #include "cli/task/retry_state.h"
@@ -14,8 +15,11 @@
 void
 retry_propose(const char *purpose, json_t *words)
 {
+	const bool reruns = contains_string(words, "--rerun-changed");
+
 	for (int i = 0; i < cli_command_line()->count; i++)
-		add_string(words, cli_command_line()->items[i]);
+		if (!reruns || strcmp(cli_command_line()->items[i], "--keep-results") != 0)
+			add_string(words, cli_command_line()->items[i]);
 
 	char *command = join_command(words);
 

@@ -34,12 +34,14 @@ print_choices(const json_t *item)
 {
 	json_t *words = json_array();
 	bool is_partial = false;
+	bool has_other_items = false;
 
 	EACH_ITEM (name, json_object_get(item, "from"))
 		add_value(words, json_sprintf("--from=%s", json_string_value(name)));
 	EACH_ITEM (stage, json_object_get(item, "changed")) {
 		add_value(words, json_sprintf("--from=%s", get_string_or(stage, "stage", "")));
 		is_partial |= get_string(stage, "indexes") != NULL;
+		has_other_items |= get_bool(stage, "other_items");
 	}
 
 	if (is_partial) {
@@ -48,7 +50,7 @@ print_choices(const json_t *item)
 	}
 
 	/* After a success, the changed files may be the job's own results. After a failure, they are corrections. */
-	const bool is_changed = json_object_get(item, "changed") != NULL;
+	const bool is_changed = json_object_get(item, "changed") && !has_other_items;
 	const bool is_done = has_string(json_object_get(retry.old, get_string_or(item, "id", "")), "state", "done");
 
 	if (is_changed && is_done) {
@@ -250,7 +252,7 @@ retry_report_item(const json_t *item)
 	}
 
 	/* A dependent task that another failure still blocks, or that was just retried, is no error of this command. */
-	if (dependent && (!error || impossible))
+	if (dependent && (!error || (impossible && !get_bool(item, "unpaired"))))
 		return EXIT_OK;
 	if (error) {
 		state.refused++;

@@ -201,12 +201,16 @@ find_changed(const json_t *items)
 static void
 ask_about_changes(json_t *request, const json_t *item)
 {
-	EACH_ITEM (stage, json_object_get(item, "changed"))
+	bool may_keep = true;
+
+	EACH_ITEM (stage, json_object_get(item, "changed")) {
+		may_keep &= !get_bool(stage, "other_items");
 		cli_message("%s%s%s: %lld successful member%s with %s", get_string_or(stage, "stage", TASK_ID(item)),
 		    get_string(stage, "indexes") ? ", index " : "", get_string_or(stage, "indexes", ""),
 		    get_count(stage, "members"), plural(get_count(stage, "members")),
 		    get_bool(stage, "items") ? "other items or files" : "another definition or other files");
-	if (cli_confirm("Keep the old results, and continue without repeating that work?"))
+	}
+	if (may_keep && cli_confirm("Keep the old results, and continue without repeating that work?"))
 		put_bool(request, "keep_results", true);
 	else if (cli_confirm("Run that work again, and all that depends on it?"))
 		put_bool(request, "rerun_changed", true);

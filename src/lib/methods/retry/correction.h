@@ -26,3 +26,5 @@ int correction_apply_to_task(struct zkq_call *call, const struct retry_task *old
  * Otherwise the elements of "stages" get new tasks.
  */
 int correction_apply_to_job(struct zkq_call *call, const struct retry_task *old, json_t *job);
+/* Returns a new object with the items that the stages still have. A key is the bytes of a member number. */
+json_t *correction_index_items(const json_t *stages);
