@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text_line.h"
 #include "base/trusted_path.h"
 #include "core/util/alloc.h"
 
@@ -35,7 +36,8 @@ struct conf_parser {
 	struct conf *conf;
 	const char *file;
 	const char *text, *end;
-	int line; /* number of the line last passed to inih */
+	char *current; /* a copy of the line last passed to inih */
+	int line;      /* number of that line */
 	bool indented;
 	int first; /* index of the first value of this file */
 	bool failed;
@@ -227,33 +229,39 @@ record_section(struct conf_parser *parser, const char *line)
 	free(text);
 }
 
+/* Replaces parser->current by the next line. Returns false after an error. */
+static bool
+take_line(struct conf_parser *parser)
+{
+	const size_t left = (size_t)(parser->end - parser->text);
+	const char *end = memchr(parser->text, '\n', left);
+	size_t len = end ? (size_t)(end - parser->text) : left;
+
+	parser->current = memcpy(xrealloc(parser->current, len + 1), parser->text, len);
+	parser->text += len + (end ? 1 : 0);
+	parser->line++;
+
+	const char *problem = text_line_explain(text_line_trim(parser->current, &len));
+	if (problem)
+		conf_fail(parser, parser->line, "%s", problem);
+	return !problem;
+}
+
 /* Line reader for inih. Like fgets(), but fails instead of returning part of a long line. */
 static char *
 next_line(char *buffer, int size, void *context)
 {
 	struct conf_parser *parser = context;
 
-	if (parser->failed || parser->text == parser->end)
+	if (parser->failed || parser->text == parser->end || !take_line(parser))
 		return NULL;
-	size_t left = (size_t)(parser->end - parser->text);
-	const char *end = memchr(parser->text, '\n', left);
-	size_t len = end ? (size_t)(end - parser->text) : left;
-
-	parser->line++;
-	if (memchr(parser->text, '\0', len)) {
-		conf_fail(parser, parser->line, "contains a NUL character: not a text file");
-		return NULL;
-	}
-	if (len + 1 > (size_t)size) {
+	if (snprintf(buffer, (size_t)size, "%s", parser->current) >= size) {
 		conf_fail(parser, parser->line,
 		    "longer than %d characters; to continue a list, end the line with a comma and indent the next",
 		    size - 1);
 		return NULL;
 	}
-	memcpy(buffer, parser->text, len);
-	buffer[len] = '\0';
 	parser->indented = buffer[0] == ' ' || buffer[0] == '\t';
-	parser->text += len + (end ? 1 : 0);
 	record_section(parser, buffer);
 	return buffer;
 }
@@ -364,6 +372,7 @@ conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, s
 		if (!parser.failed && len > FILE_MAX)
 			conf_fail(&parser, 0, "larger than %d kB", FILE_MAX / 1024);
 	}
+	free(parser.current);
 	free(text);
 	return !parser.failed;
 }

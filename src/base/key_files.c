@@ -9,22 +9,29 @@
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
+#include "base/credential.h"
+#include "base/text_line.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 static bool
 begins_with_key(const char *path)
 {
 	FILE *file = fopen(path, "re");
-	char first_of_name;
+	char text[CREDENTIAL_SIZE];
 
 	if (!file)
 		return false;
-	const bool has_key = fscanf(file, " digest:%c", &first_of_name) == 1;
+	const size_t len = fread(text, 1, sizeof text - 1, file);
 
 	fclose(file);
-	return has_key;
+	text[len] = '\0';
+
+	const char *start = text + text_line_measure_mark(text, len);
+	return has_prefix(start + strspn(start, " \t\r\n"), "digest:");
 }
 
 static void

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/text_line.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "core/util/date.h"
@@ -295,6 +296,20 @@ parse_json_bytes(const char *text, size_t len, size_t flags, json_error_t *error
 		snprintf(error->text, sizeof error->text, "nested more than %d levels deep", JSON_DEPTH_MAX);
 	}
 	return NULL;
+}
+
+json_t *
+parse_json_file(const char *text, size_t len, size_t flags, json_error_t *error)
+{
+	const size_t mark_len = text_line_measure_mark(text, len);
+	json_t *value = parse_json_bytes(text + mark_len, len - mark_len, flags, error);
+	const char *problem = value ? NULL : text_line_explain(text_line_check_encoding(text, len));
+
+	if (problem)
+		snprintf(error->text, sizeof error->text, "%s", problem);
+	if (value)
+		error->position += (int)mark_len;
+	return value;
 }
 
 json_t *

@@ -19,6 +19,11 @@
 /* Use these in place of json_loads() and json_loadb(). They also refuse nesting beyond JSON_DEPTH_MAX (json_scan.h). */
 json_t *parse_json(const char *text, size_t flags, json_error_t *error);
 json_t *parse_json_bytes(const char *text, size_t len, size_t flags, json_error_t *error);
+/*
+ * Like parse_json_bytes(), for text that a user may have saved in an editor: skips a UTF-8 byte order mark, which
+ * error->position includes, and names UTF-16 in error->text. error must not be NULL.
+ */
+json_t *parse_json_file(const char *text, size_t len, size_t flags, json_error_t *error);
 
 /* Returns a borrowed string, or NULL. */
 const char *get_string(const json_t *object, const char *key);

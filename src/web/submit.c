@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text_line.h"
 #include "core/util/alloc.h"
 #include "files/manifest_tar.h"
 #include "web/access.h"
@@ -24,6 +25,8 @@ read_definitions(struct draft *draft)
 {
 	const char *body = draft->body;
 	const size_t len = draft->body_len;
+	const size_t mark_len = text_line_measure_mark(body, len);
+	const bool is_script = len >= mark_len + 2 && memcmp(body + mark_len, "#!", 2) == 0;
 	size_t offset = 0;
 	json_t *definitions = json_array();
 	json_error_t error;
@@ -32,19 +35,20 @@ read_definitions(struct draft *draft)
 		add_value(definitions, json_object());
 		return definitions;
 	}
-	if (len >= 2 && memcmp(body, "#!", 2) == 0) {
+	if (is_script && mark_len == 0) {
 		put_bytes(add_value(definitions, json_object()), "script", body, len);
 		return definitions;
 	}
-	if (len == 0 || (len >= 3 && memcmp(body, "\xef\xbb\xbf", 3) == 0)) {
+	if (len == 0 || is_script) {
 		draft_fail(draft, "Usage",
-		    len ? "the body begins with a byte order mark; save it as UTF-8 without BOM"
+		    len ? "the script begins with a byte order mark, which hides the #! line; "
+			  "save it as UTF-8 without BOM"
 			: "the body is empty; with curl, check that the file after --data-binary @ exists");
 		json_decref(definitions);
 		return NULL;
 	}
 	do {
-		json_t *definition = parse_json_bytes(body + offset, len - offset,
+		json_t *definition = parse_json_file(body + offset, len - offset,
 		    JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES | JSON_DISABLE_EOF_CHECK, &error);
 
 		if (!json_is_object(definition)) {

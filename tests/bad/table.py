@@ -35,8 +35,8 @@ Task("a second task behind it", VALID + VALID, "not JSON: end of file expected")
 Task(
     "a byte order mark",
     "\ufeff" + VALID,
-    "not JSON: '[' or '{' expected near '\\xef\\xbb\\xbf'",
-    inbox_why="not JSON: '[' or '{' expected",
+    "not JSON: '[' or '{' expected",
+    only="inbox",
 )
 Task("a comment", "/* x */" + VALID, "not JSON")
 Task("single quotes", "{'argv':['true']}", "not JSON: string or '}' expected")
@@ -72,7 +72,12 @@ Task(
     "a string contains \\u0000 (line 1, column 19); use a ..._base64 field",
 )
 Task("64 zeros", b"\0" * 64, "a NUL byte", inbox_why="not JSON: a NUL byte")
-Task("lines end with CR alone", '{"argv":["true"]}\r{"argv":["true"]}\r', "not JSON: end of file expected")
+Task(
+    "lines end with CR alone",
+    '{"argv":["true"]}\r{"argv":["true"]}\r',
+    "carriage return",
+    inbox_why="not JSON: end of file expected",
+)
 Task("a version to come", '{"v":2,"argv":["true"]}', "v: written by a newer version of zkq")
 Task("a version in words", '{"v":"1","argv":["true"]}', "v: must be 1")
 
@@ -1531,7 +1536,7 @@ Configuration(
     ": cannot open this configuration file: Too many levels of symbolic links",
 )
 Configuration("writable by everybody", writable_by_all, ": is world-writable; run: chmod o-w /")
-Configuration("a NUL", b"[zookeeper]\nroot = /a\0b\n", ":2: contains a NUL character: not a text file")
+Configuration("a NUL", b"[zookeeper]\nroot = /a\0b\n", ":2: contains a NUL byte")
 Configuration("a line of 1 MiB", b"[zookeeper]\nroot = /" + b"x" * 1048576 + b"\n", ":2: longer than [0-9]+ characters")
 Configuration("1 MiB of comments", b"; x\n" * 262144, ": larger than 256 kB")
 Configuration(

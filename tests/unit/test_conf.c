@@ -315,8 +315,8 @@ START_TEST(bad_files)
 
 	write_bytes(path, nul, sizeof nul - 1);
 	ck_assert_int_eq(PARSE("-c", path), OPTIONS_CONFIG_ERROR);
-	snprintf(wanted, sizeof wanted, "%s:2: contains a NUL character: not a text file", path);
-	ck_assert_str_eq(message, wanted);
+	snprintf(wanted, sizeof wanted, "%s:2: contains a NUL byte", path);
+	ck_assert_ptr_nonnull(strstr(message, wanted));
 
 	memset(line, 'a', size);
 	line[size] = '\0';

@@ -149,7 +149,7 @@ START_TEST(directories_of_key_files)
 	ck_assert(mkdir(user, 0700) == 0 && mkdir(folder, 0700) == 0);
 	put(in(user, "mine"), "digest:mine:b", 0600);
 	put(in(etc, "a"), "digest:a:b", 0640);
-	put(in(etc, "admin"), "digest:admin:b", 0640);
+	put(in(etc, "admin"), "\357\273\277digest:admin:b\r\n", 0640);
 	put(in(etc, "admin~"), "an editor's", 0644);
 	put(in(etc, "admin.dpkg-old"), "a package's", 0644);
 	ck_assert(mkdir(in(etc, "folder"), 0755) == 0 && mkfifo(in(etc, "fifo"), 0600) == 0);

@@ -116,7 +116,7 @@ END_TEST
 
 START_TEST(test_variables)
 {
-	parse("\xef\xbb\xbf# comment", CRONTAB_NOTHING, NULL);
+	parse("# comment", CRONTAB_NOTHING, NULL);
 	parse("LOGNAME=other", CRONTAB_NOTHING, NULL);
 	parse("MAILTO=a@example.org, b@example.org", CRONTAB_NOTHING, "successful run is not mailed");
 	ck_assert_int_eq(table.recipients.count, 2);

@@ -69,6 +69,10 @@ START_TEST(reads_files)
 	ck_assert_ptr_null(load(" a\nb \r\n\n", 8));
 	ck_assert_str_eq(secrets_variables(secrets)[0], "A= a\nb ");
 	ck_assert_ptr_null(secrets_variables(secrets)[1]);
+	ck_assert_ptr_null(load("\xef\xbb\xbfx\r\ny\r\n", 9));
+	ck_assert_str_eq(secrets_variables(secrets)[0], "A=x\r\ny");
+	ck_assert_ptr_nonnull(strstr(load("\xef\xbb\xbf\r\n", 5), "empty"));
+	ck_assert_ptr_nonnull(strstr(load("\xff\xfex\0", 4), "UTF-16"));
 	ck_assert_ptr_null(load(large, max));
 	ck_assert_ptr_nonnull(strstr(load(large, max + 1), "larger than 64 KiB"));
 	ck_assert_ptr_nonnull(strstr(load("a\0b", 3), "NUL"));

@@ -11,6 +11,10 @@
 #include "base/exit_codes.h"
 #include "cli/admin/key.h"
 #include "cli/common/call.h"
+#include "cli/common/line_reader.h"
+#include "core/util/alloc.h"
+
+#define LINE_BYTES_MAX (64 * 1024 * 1024) /* far more than a znode takes, even with escapes */
 
 static const char *file;
 
@@ -28,29 +32,22 @@ static const struct option_hint hints[] = {
 	{ 0 },
 };
 
-/* Returns 0, or the exit code after printing an error. */
+/* Returns 0, or the exit code after printing an error. The whole input has no limit, so that every backup opens. */
 static int
 read_lines(FILE *in, const char *name, json_t *lines)
 {
-	char *line = NULL;
-	size_t room = 0;
-	ssize_t len;
+	struct line_input line = { .in = in, .name = name, .text = xmalloc(LINE_BYTES_MAX), .size = LINE_BYTES_MAX };
 	int code = EXIT_OK;
 
-	while (code == EXIT_OK && (len = getline(&line, &room, in)) > 0) {
-		const size_t text_len = (size_t)len - (line[len - 1] == '\n');
-		json_t *text = memchr(line, '\0', text_len) ? NULL : json_stringn(line, text_len);
+	while (code == EXIT_OK && line_reader_next(&line, &code) > 0) {
+		json_t *text = json_stringn(line.text, line.len);
 
 		if (text)
 			add_value(lines, text);
 		else
-			code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %zu: invalid UTF-8", name,
-			    json_array_size(lines) + 1);
+			code = line_reader_fail(&line, "invalid UTF-8");
 	}
-
-	if (code == EXIT_OK && !feof(in))
-		code = cli_fail_file(EXIT_IO, "read", name);
-	free(line);
+	free(line.text);
 	return code;
 }
 

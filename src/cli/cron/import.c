@@ -29,6 +29,8 @@
 #include "definition/text/yaml_text.h"
 
 #define CRONTAB_LINE (64 * 1024)
+#define CRONTAB_LINES_MAX 10000 /* ten times the schedules of a queue */
+#define CRONTAB_MIB_MAX 16
 #define USER_SIZE 64
 
 static const char *queue, *zone, *overlap, *catch_up;
@@ -229,7 +231,12 @@ static int
 read_crontab(FILE *in, const char *name)
 {
 	static char text[CRONTAB_LINE];
-	struct line_input line = { .in = in, .name = name, .text = text, .size = sizeof text };
+	struct line_input line = { .in = in,
+		.name = name,
+		.text = text,
+		.size = sizeof text,
+		.lines_max = CRONTAB_LINES_MAX,
+		.mib_max = CRONTAB_MIB_MAX };
 	struct crontab_entry entry;
 	char user[USER_SIZE];
 	int code = 0;

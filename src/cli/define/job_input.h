@@ -7,7 +7,7 @@
 #include "cli/common/call.h"
 
 enum job_input_kind {
-	INPUT_ITEMS,    /* each line is an item that is substituted into the command; any bytes */
+	INPUT_ITEMS,    /* each line is an item that is substituted into the command */
 	INPUT_COMMANDS, /* each line is a shell command, and becomes a task */
 	INPUT_TASKS,    /* each line is a task in JSON, unless the file is YAML */
 };
@@ -15,7 +15,7 @@ enum job_input_kind {
 struct job_input {
 	enum job_input_kind kind;
 	const char *path;   /* "-" is standard input */
-	bool null;          /* items end with a NUL byte instead of a newline */
+	bool null;          /* items end with a NUL byte instead of a newline, and keep every other byte */
 	const char *colsep; /* splits items into columns; may be NULL */
 
 	/* Set by job_input_read(): */

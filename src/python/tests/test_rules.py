@@ -56,6 +56,8 @@ QUEUES = [
     ("", "", limited("data", "sales.read", "read", "worker", "store"), "data"),
     ("", "", limited("data") + "\ndigest:admin:secret", "default"),
     ("", "[client]\n; queue = old\nqueue = file ; a comment\n", limited("data"), "file"),
+    ("", "\ufeff[client]\r\nqueue = file\r\n", limited("data"), "file"),
+    ("", "", "\ufeff" + limited("data") + "\r\n", "data"),
     ("", "[worker]\nqueues = other\n", limited("data"), "data"),
     ("variable", "[client]\nqueue=file\n", limited("data"), "variable"),
 ]
@@ -77,6 +79,25 @@ def test_default_queue(recorder, tmp_path, monkeypatch, variable, configuration,
         with client, pytest.raises(zkq.Error):
             client.submit(["true"])
     assert recorder.queues == [expected] * 5
+
+
+CONFIGURATION = "[client]\nqueue = a\n"
+REFUSED_CONFIGURATIONS = {
+    "iconv -f UTF-16 ": CONFIGURATION.encode("utf-16"),
+    "NUL byte": CONFIGURATION.encode("utf-16-le"),
+    "carriage return": CONFIGURATION.replace("\n", "\r").encode(),
+    "larger than 256 kB": b";\n" * 200000,
+}
+
+
+@pytest.mark.parametrize("cause", REFUSED_CONFIGURATIONS)
+def test_refused_configuration(recorder, tmp_path, monkeypatch, cause):
+    (tmp_path / "zkq.conf").write_bytes(REFUSED_CONFIGURATIONS[cause])
+    monkeypatch.setenv("ZKQ_CONFIG", str(tmp_path / "zkq.conf"))
+    monkeypatch.setenv("ZKQ_QUEUE", "")
+    assert cause in run_command("--check-config").stderr
+    with pytest.raises(zkq.ConfigError, match=cause):
+        zkq.Client(recorder.url, auth=limited("data"))
 
 
 def test_queue_of_a_token_does_not_block_the_event_loop(monkeypatch):

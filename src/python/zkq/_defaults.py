@@ -2,16 +2,17 @@
 """The default queue of a client without libzkq, by the rule of choose_queue() in src/lib/api/open.c."""
 from __future__ import annotations
 
+import codecs
 import contextlib
 import glob
 import os
 import re
-from pathlib import Path
 from typing import Iterator
 
 from ._errors import ConfigError, Json
 
 SYSTEM_FILE = "/etc/zkq/zkq.conf"
+FILE_BYTES_MAX = 256 << 10  # FILE_MAX in src/base/conf.c
 NOT_QUEUES = {"read", "store", "worker"}  # the access keys of readers and daemons, like those with a dot
 TOKEN_PREFIX = "digest:token.user:limited-"  # see src/base/credential.h
 KEY_FILE_BYTES_MAX = 4096  # CREDENTIAL_SIZE there
@@ -43,7 +44,7 @@ def _find_key_files() -> Iterator[str]:
         for path in glob.glob(glob.escape(os.path.dirname(os.path.abspath(configuration))) + "/keys/*"):
             if os.path.isfile(path):
                 with contextlib.suppress(OSError), open(path, "rb") as file:
-                    if file.read(KEY_FILE_BYTES_MAX).lstrip().startswith(b"digest:"):
+                    if file.read(KEY_FILE_BYTES_MAX).removeprefix(codecs.BOM_UTF8).lstrip().startswith(b"digest:"):
                         yield path
 
 
@@ -56,13 +57,36 @@ def _find_configured_queue() -> str | None:
     return None
 
 
-def _read_queue(path: str) -> str | None:
+def split_lines(name: str, data: bytes) -> Iterator[str]:
+    """Yield the lines of a text by the rule of src/base/text_line.h, or raise ConfigError."""
+    for number, line in enumerate(data.split(b"\n"), 1):
+        line = line.removeprefix(codecs.BOM_UTF8).removesuffix(b"\r")
+        if line.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            problem = "the text is in UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8'"
+        elif b"\0" in line:
+            problem = "contains a NUL byte; if the text is in UTF-16, convert it with 'iconv -f UTF-16LE -t UTF-8'"
+        elif b"\r" in line:
+            problem = "contains a carriage return (CR); if the lines end in CR, convert them with \"tr '\\r' '\\n'\""
+        else:
+            yield os.fsdecode(line)
+            continue
+        raise ConfigError(f"{name}:{number}: {problem}")
+
+
+def _read_configuration(path: str) -> list[str]:
     try:
-        text = Path(path).read_text(encoding="utf-8-sig", errors="replace")
+        with open(path, "rb") as file:
+            data = file.read(FILE_BYTES_MAX + 1)
     except OSError as error:
         raise ConfigError(f"{path}: cannot open this configuration file: {error.strerror}") from None
+    if len(data) > FILE_BYTES_MAX:
+        raise ConfigError(f"{path}: larger than {FILE_BYTES_MAX >> 10} kB")
+    return list(split_lines(path, data))
+
+
+def _read_queue(path: str) -> str | None:
     section = None
-    for line in text.splitlines():
+    for line in _read_configuration(path):
         if header := re.match(r"\s*\[(.*?)\]", line):
             section = header[1]
         elif section == "client" and (setting := re.fullmatch(r"\s*queue\s*[=:](.*?)(\s;.*)?", line)):

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text_line.h"
 #include "base/trusted_path.h"
 #include "codec/json.h"
 #include "core/util/alloc.h"
@@ -95,8 +96,27 @@ secrets_select(const char *list, const char *const *names)
 }
 
 /*
- * Reads a file into value, without its trailing line breaks. Returns NULL, or an error message that may point to why.
+ * Removes a leading byte order mark and the trailing line breaks, and terminates the value. The rest is unchanged,
+ * because a secret can have several lines. Returns NULL, or an error message.
  */
+static const char *
+trim_value(char *value, size_t len)
+{
+	const size_t mark_len = text_line_measure_mark(value, len);
+
+	if (memchr(value, '\0', len))
+		return text_line_check_encoding(value, len) == TEXT_UTF16
+		    ? text_line_explain(TEXT_UTF16)
+		    : "a variable cannot contain a NUL byte; encode the file with base64";
+	len -= mark_len;
+	memmove(value, value + mark_len, len);
+	while (len > 0 && strchr("\r\n", value[len - 1]))
+		len--;
+	value[len] = '\0';
+	return len > 0 ? NULL : "the file is empty";
+}
+
+/* Reads a file into value. Returns NULL, or an error message that may point to why. */
 static const char *
 read_value(const char *path, char value[VALUE_MAX + 1], char why[WHY_SIZE])
 {
@@ -117,12 +137,7 @@ read_value(const char *path, char value[VALUE_MAX + 1], char why[WHY_SIZE])
 		return strerror(error);
 	if (len > VALUE_MAX)
 		return "the file is larger than 64 KiB";
-	if (memchr(value, '\0', (size_t)len))
-		return "a variable cannot contain a NUL byte; encode the file with base64";
-	while (len > 0 && strchr("\r\n", value[len - 1]))
-		len--;
-	value[len] = '\0';
-	return len > 0 ? NULL : "the file is empty";
+	return trim_value(value, (size_t)len);
 }
 
 /*

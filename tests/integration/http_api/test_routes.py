@@ -163,6 +163,8 @@ class Tasks(unittest.TestCase):
                 ("#!/bin/shecho hi", "--data-binary"),
                 ("#!/bin/sh\r\n", "carriage return"),
                 ("\ufeff#!/bin/sh\n", "byte order mark"),
+                ('{\0"\0', "UTF-16"),
+                ("\ufeff{}\r\n\ufeff{}\r\n[]", "object 3: found an array"),
                 ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ"),
                 ("", "the body is empty"),
                 ("#!/bin/sh\ndate\n#ZKQ --cpus=2\n", "#ZKQ"),
