@@ -15,10 +15,11 @@
 const char *timestamp_check_zone(void);
 /*
  * Reads a time in the past into *wall_ms: "now", a date ("2026-11-20 08:30:05", also with a T, without the seconds, or
- * without the time), a day ("today", "yesterday", "mon"), a time of day ("08:30", "5pm", "noon"), a day followed by a
- * time of day, or an age ("2h", "2 hours ago"). Weekdays and times of day mean their last occurrence. Times are local
- * unless utc is set or a date ends in "Z" or "+01:00". now_ms and *wall_ms are milliseconds since 1970. Returns NULL,
- * or an error text, which for a local time can be that of timestamp_check_zone(); *wall_ms is then unchanged.
+ * without the time; "20261120"), a day ("today", "yesterday", "mon"), a time of day ("08:30", "5pm", "noon"), a day
+ * followed by a time of day, or an age with a unit ("2h", "2 hours ago"). Weekdays and times of day mean their last
+ * occurrence. Times are local unless utc is set or a date ends in "Z" or "+01:00". now_ms and *wall_ms are milliseconds
+ * since 1970. Returns NULL, or an error text, which for a local time can be that of timestamp_check_zone(); *wall_ms is
+ * then unchanged.
  */
 const char *timestamp_parse(const char *text, bool utc, int64_t now_ms, int64_t *wall_ms);
 /*
