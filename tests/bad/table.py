@@ -526,11 +526,11 @@ for word, code in LOOK.items():
         "standard input, line 1: contains a NUL byte",
     )
     Command(
-        "%s: a line of 300 letters as id" % word,
+        "%s: a line of 70,000 letters as id" % word,
         ["$ZKQ", word, "-"],
         code,
         "line 1: line is too long",
-        stdin=b"x" * 300,
+        stdin=b"x" * 70000,
     )
 Command(
     "results: an id that CSV must quote",
