@@ -19,8 +19,10 @@
 
 #include "base/text_line.h"
 #include "base/trusted_path.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
+#define BLANK " \t"
 #define FILE_MAX (256 * 1024) /* about a hundred times the size of a complete configuration */
 #define READ_SIZE 8192
 #define VALUES_MAX 1000   /* ten times the number of settings; bounds the quadratic duplicate check */
@@ -166,12 +168,44 @@ continue_list(struct conf_parser *parser, struct conf_value *value, const char *
 	value->text[len + more] = '\0';
 }
 
+bool
+conf_is_command(const char *key)
+{
+	return has_word("health-command image-command", key);
+}
+
+/* Returns the first ';' or '#' that follows a blank within the text of the line, or 0. */
+static char
+find_comment_sign(const char *line)
+{
+	for (const char *at = line + strspn(line, BLANK); *at; at++)
+		if (strchr(BLANK, at[0]) && (at[1] == ';' || at[1] == '#'))
+			return at[1];
+	return 0;
+}
+
+/* inih would keep a comment with '#' in the value, and would cut a shell command at ';'. */
+static void
+check_comment(struct conf_parser *parser, const char *key)
+{
+	const char sign = find_comment_sign(parser->current);
+
+	if (sign == '#')
+		conf_fail(parser, parser->line, "the value of '%s' contains ' #'; move a comment to its own line", key);
+	else if (sign == ';' && conf_is_command(key))
+		conf_fail(parser, parser->line,
+		    "the command '%s' contains ' ;'; move a comment to its own line, "
+		    "or remove the space before the ';'",
+		    key);
+}
+
 static int
 on_value(void *context, const char *section, const char *key, const char *text)
 {
 	struct conf_parser *parser = context;
 	struct conf *conf = parser->conf;
 
+	check_comment(parser, key);
 	if (parser->failed)
 		return 1;
 	struct conf_value *last = conf->count > parser->first ? &conf->values[conf->count - 1] : NULL;

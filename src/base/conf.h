@@ -55,6 +55,8 @@ const struct conf_value *conf_find(const struct conf *conf, const char *section,
 const char *conf_name(const char *section, const char *kind);
 /* Returns true if any zkq program uses this section. Every [queue NAME] section is known. */
 bool conf_section_known(const char *section);
+/* Returns whether the value of a setting is a shell command, which no comment may follow on its line. */
+bool conf_is_command(const char *key);
 
 /*
  * Returns the edit distance of a and b: the number of insertions, deletions, substitutions and swaps of adjacent

@@ -599,6 +599,21 @@ struct effective_value {
 	const char *section;
 };
 
+/* Prints a line of a configuration file, with its source as a comment. */
+static void
+print_setting(const char *key, const char *text, const char *from, FILE *out)
+{
+	const bool is_command = conf_is_command(key);
+
+	if (is_command)
+		fprintf(out, "; %s\n", from);
+	fprintf(out, "%s = ", key);
+	terminal_write(out, text, strlen(text), false);
+	if (!is_command)
+		fprintf(out, " ; %s", from);
+	putc('\n', out);
+}
+
 static void
 print_value(void *context, const struct option_row *row, const char *text, const char *from)
 {
@@ -613,9 +628,7 @@ print_value(void *context, const struct option_row *row, const char *text, const
 		fprintf(out, from ? "; %s is overridden by %s\n" : "; %s is not set\n", row->name, from);
 		return;
 	}
-	fprintf(out, "%s = ", row->name);
-	terminal_write(out, text, strlen(text), false);
-	fprintf(out, " ; %s\n", from);
+	print_setting(row->name, text, from, out);
 }
 
 static void
@@ -629,9 +642,10 @@ print_named_section(const char *section, FILE *out)
 
 		if (value != conf_find(&last.conf, section, value->key))
 			continue;
-		fprintf(out, "%s = ", value->key);
-		terminal_write(out, value->text, strlen(value->text), false);
-		fprintf(out, " ; %s:%d\n", value->file, value->line);
+		char *from = xasprintf("%s:%d", value->file, value->line);
+
+		print_setting(value->key, value->text, from, out);
+		free(from);
 	}
 }
 

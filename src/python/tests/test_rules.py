@@ -86,6 +86,7 @@ REFUSED_CONFIGURATIONS = {
     "iconv -f UTF-16 ": CONFIGURATION.encode("utf-16"),
     "NUL byte": CONFIGURATION.encode("utf-16-le"),
     "carriage return": CONFIGURATION.replace("\n", "\r").encode(),
+    "contains ' #'": b"[client]\nqueue = a # why\n",
     "larger than 256 kB": b";\n" * 200000,
 }
 

@@ -90,6 +90,8 @@ def _read_queue(path: str) -> str | None:
         if header := re.match(r"\s*\[(.*?)\]", line):
             section = header[1]
         elif section == "client" and (setting := re.fullmatch(r"\s*queue\s*[=:](.*?)(\s;.*)?", line)):
+            if re.search(r"[ \t]#", setting[1]):
+                raise ConfigError(f"{path}: the value of 'queue' contains ' #'; move a comment to its own line")
             return setting[1].strip()
     return None
 
