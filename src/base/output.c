@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -83,6 +84,40 @@ output_close(const char *program, int code, int lost_code)
 	return lost_code;
 }
 
+#define SPACE " \t\n\v\f\r"
+
+static bool
+has_only_numbers(const char *text)
+{
+	char *end;
+
+	/* strtod() also accepts words such as "-inf". */
+	if (text[strspn(text, "0123456789+-.eE" SPACE)])
+		return false;
+	for (const char *at = text + strspn(text, SPACE); *at; at = end + strspn(end, SPACE)) {
+		(void)strtod(at, &end);
+		if (!strchr(SPACE, *end))
+			return false;
+	}
+	return true;
+}
+
+/* A spreadsheet may trim the cell first. formatCsv() in web/console/usagechart.js has the same rule. */
+static bool
+begins_formula(const char *text, size_t len)
+{
+	/* This sign of an absent value is no formula. */
+	if (len == 1 && text[0] == '-')
+		return false;
+
+	char *cell = xstrndup(text, len);
+	const char *start = cell + strspn(cell, SPACE);
+	const bool is_formula = strspn(start, "=+-@") > 0 && (strlen(cell) < len || !has_only_numbers(start));
+
+	free(cell);
+	return is_formula;
+}
+
 void
 output_csv(FILE *out, const char *text, size_t len)
 {
@@ -92,6 +127,8 @@ output_csv(FILE *out, const char *text, size_t len)
 		quote = text[i] == '"' || text[i] == ',' || text[i] == '\n' || text[i] == '\r';
 	if (quote)
 		putc('"', out);
+	if (begins_formula(text, len))
+		putc('\'', out);
 	for (size_t at = 0; at < len;) {
 		size_t n = 0;
 

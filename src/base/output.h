@@ -29,7 +29,10 @@ bool output_lost(void);
  */
 bool output_unread(void);
 
-/* Prints one CSV field (RFC 4180), quoted if necessary. Unprintable characters are escaped only on a terminal. */
+/*
+ * Prints one CSV field (RFC 4180), quoted if necessary. Text that a spreadsheet would take for a formula gets a leading
+ * apostrophe. Unprintable characters are escaped only on a terminal.
+ */
 void output_csv(FILE *out, const char *text, size_t len);
 /* Prints a JSON value without a newline. Characters that could affect a terminal are escaped. */
 void output_json(FILE *out, const struct json_t *value);

@@ -35,11 +35,18 @@ export function listOffsets() {
 	return times.map(formatWithOffset);
 }
 
+/** Keeps a cell as text in a spreadsheet, by the rule of begins_formula() in src/base/output.c. */
+function protectFormula(text) {
+	const words = text.match(/[^ \t-\r]+/g) ?? [''];
+	const isNumber = word => /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(word);
+	return text !== '-' && /^[=+@-]/.test(words[0]) && !words.every(isNumber) ? "'" + text : text;
+}
+
 /** The same text as that of zkq usage --csv. */
 export function formatCsv({ by, step, steps, groups }) {
 	const quote = text => (/[",\n\r]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
 	const cells = group => [
-		quote(group.key ?? ''),
+		quote(protectFormula(group.key ?? '')),
 		...CSV_FIELDS.map(field => group[field].toFixed(isHours(field) ? 6 : 0)),
 	];
 	const rows = steps
