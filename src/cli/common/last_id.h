@@ -9,10 +9,12 @@
 #include <stddef.h>
 
 /*
- * Saves id for the cluster given by servers and root. Errors are ignored, because they affect only the word "last".
+ * Saves id for the cluster given by servers and root. If that fails, warns and discards all saved ids.
  * Never replaces anything other than a small regular file.
  */
 void last_id_save(const char *servers, const char *root, const char *id);
+/* Returns 0, or an errno value if the directory of the file is read-only. The saved ids may then be out of date. */
+int last_id_check(void);
 /* Copies the id of this terminal or script to id, a buffer of size bytes. Returns false if none is saved. */
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);
 
