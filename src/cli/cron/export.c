@@ -65,22 +65,68 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 	return code;
 }
 
+/* A file that takes the place of another only when it is complete, so that a full disk destroys nothing. */
+struct replacement {
+	int directory_fd;
+	const char *name;
+	char *temporary;
+	FILE *out;
+};
+
+/* Sets file->out. The new file gets the owner and mode of the old one, if possible. Returns the exit code. */
+static int
+begin_replacement(struct replacement *file)
+{
+	struct stat old;
+	const bool exists =
+	    fstatat(file->directory_fd, file->name, &old, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(old.st_mode);
+	char *temporary = xasprintf("%s.%ld.part", file->name, (long)getpid());
+	const int fd =
+	    openat(file->directory_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, exists ? 0600 : 0666);
+
+	if (fd < 0) {
+		const int code = cli_fail_file(EXIT_IO, "create", temporary);
+
+		free(temporary);
+		return code;
+	}
+	/* Only root can keep another user as the owner. Without the old group, its rights must not pass to another. */
+	if (exists) {
+		const bool has_group =
+		    fchown(fd, old.st_uid, old.st_gid) == 0 || fchown(fd, (uid_t)-1, old.st_gid) == 0;
+
+		fchmod(fd, old.st_mode & (has_group ? 0777 : 0707));
+	}
+	file->temporary = temporary;
+	file->out = xcheck(fdopen(fd, "w"));
+	return 0;
+}
+
+/* Replaces the old file, unless code reports that the contents are incomplete. Returns the exit code. */
+static int
+finish_replacement(struct replacement *file, int code)
+{
+	if (code == 0 &&
+	    (fflush(file->out) != 0 || ferror(file->out) || fsync(fileno(file->out)) != 0 ||
+		renameat(file->directory_fd, file->temporary, file->directory_fd, file->name) != 0))
+		code = cli_fail_file(EXIT_IO, "write", file->name);
+	if (code)
+		unlinkat(file->directory_fd, file->temporary, 0);
+	fclose(file->out);
+	free(file->temporary);
+	return code;
+}
+
 static int
 write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 {
-	static const char name[] = STDIN_FILE;
+	struct replacement file = { .directory_fd = directory_fd, .name = STDIN_FILE };
+	const int code = begin_replacement(&file);
 
-	unlinkat(directory_fd, name, 0); /* the old file may be a link */
-	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
-	if (fd < 0)
-		return cli_fail_file(EXIT_IO, "create", name);
-
-	FILE *out = xcheck(fdopen(fd, "w"));
-	const int code = files_download_input(cron_queue, input, out);
-	put_string(mapping, "stdin", name);
-	if (fclose(out) != 0 && code == 0)
-		return cli_fail_file(EXIT_IO, "write", name);
-	return code;
+	if (code)
+		return code;
+	put_string(mapping, "stdin", file.name);
+	return finish_replacement(&file, files_download_input(cron_queue, input, file.out));
 }
 
 /* Each schedule has its own directory, because two of them may store different versions of one script. */
@@ -167,21 +213,34 @@ put_directives(json_t *mapping, const char *parent)
 	free(local);
 }
 
+/* Renaming would replace a link or a device itself. Returns the exit code. */
+static int
+check_replaceable(const char *target)
+{
+	struct stat old;
+
+	if (lstat(target, &old) != 0 || S_ISREG(old.st_mode))
+		return 0;
+	return cli_fail(EXIT_IO, "IO", NULL, true, "cannot create %s: %s", path,
+	    S_ISLNK(old.st_mode) && !settings.trust_file ? "it is a symbolic link; name its target, or add --trust-file"
+							 : "it is neither a regular file nor a link to one");
+}
+
 static int
 write_document(const char *text)
 {
-	const int fd =
-	    open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | (settings.trust_file ? 0 : O_NOFOLLOW), 0666);
+	char *resolved = settings.trust_file ? realpath(path, NULL) : NULL;
+	struct replacement file = { .directory_fd = AT_FDCWD, .name = resolved ? resolved : path };
+	int code = check_replaceable(file.name);
 
-	if (fd < 0)
-		return cli_fail(EXIT_IO, "IO", NULL, true, "cannot create %s: %s", path,
-		    errno == ELOOP ? "it is a symbolic link; name its target, or add --trust-file" : strerror(errno));
-
-	FILE *out = xcheck(fdopen(fd, "w"));
-	const bool written = print_format(out, "%s", text) >= 0;
-	if (fclose(out) != 0 || !written)
-		return cli_fail_file(EXIT_IO, "write", path);
-	return 0;
+	if (code == 0)
+		code = begin_replacement(&file);
+	if (code == 0) {
+		print_format(file.out, "%s", text);
+		code = finish_replacement(&file, 0);
+	}
+	free(resolved);
+	return code;
 }
 
 /* Makes sure that applying the export would change nothing. */
