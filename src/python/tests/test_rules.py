@@ -3,6 +3,7 @@
 import asyncio
 import ctypes
 import http.server
+import itertools
 import json
 import os
 import random
@@ -99,6 +100,22 @@ def test_refused_configuration(recorder, tmp_path, monkeypatch, cause):
     assert cause in run_command("--check-config").stderr
     with pytest.raises(zkq.ConfigError, match=cause):
         zkq.Client(recorder.url, auth=limited("data"))
+
+
+def test_endless_iterables(monkeypatch):
+    monkeypatch.setattr("zkq._definition.VALUES_MAX", 1000)
+    monkeypatch.setattr("zkq._definition.VALUES_BYTES_MAX", 1 << 20)
+    with zkq.Client(hosts="127.0.0.1:1") as client, zkq.Executor(client=client) as executor:
+        for call in (
+            lambda: client.array(["true"], range(10**10)),
+            lambda: client.map(["true"], itertools.count()),
+            lambda: client.graph(itertools.repeat({"command": ["true"]})),
+            lambda: executor.map(abs, itertools.count()),
+        ):
+            with pytest.raises(zkq.Invalid, match="at most 1,000 elements"):
+                call()
+        with pytest.raises(zkq.Invalid, match="at most 1 MiB"):
+            client.map(["true"], itertools.repeat(("a", "b" * 60000)))
 
 
 def test_queue_of_a_token_does_not_block_the_event_loop(monkeypatch):

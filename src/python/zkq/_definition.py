@@ -8,8 +8,9 @@ from __future__ import annotations
 import base64
 import os
 import re
+import sys
 from datetime import datetime, timedelta, timezone
-from typing import Any, Iterable, Mapping, Sequence, Union
+from typing import Any, Iterable, Iterator, Mapping, Sequence, TypeVar, Union
 
 from . import _archive, _script
 from ._environment import separate_inherited
@@ -20,6 +21,10 @@ from ._zone import check_local_zone
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Command = Union[str, Sequence[Argument]]
 Duration = Union[float, str, timedelta]
+T = TypeVar("T")
+
+VALUES_MAX = 1_000_000  # the tasks of the largest job
+VALUES_BYTES_MAX = 512 << 20
 
 # "return" is a keyword of Python, and "input" is the name that subprocess uses.
 RENAMED = {"key": "idempotency_key", "input": "stdin", "returns": "return"}
@@ -71,6 +76,29 @@ SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
 
+def _measure(value: Any) -> int:
+    return sys.getsizeof(value) + (sum(map(_measure, value)) if isinstance(value, (list, tuple)) else 0)
+
+
+def limit_count(values: Iterable[T], advice: str = "split it") -> Iterator[T]:
+    """Yield the values. Raise Invalid if there are too many, so that an endless iterable cannot exhaust the memory."""
+    for count, value in enumerate(values):
+        if count == VALUES_MAX:
+            raise Invalid(f"an iterable can have at most {VALUES_MAX:,} elements; {advice}")
+        yield value
+
+
+def to_list(values: Iterable[T]) -> list[T]:
+    """Like list(), within the limits of zkq-limits(7)."""
+    taken, size = [], 0
+    for value in limit_count(values):
+        taken.append(value)
+        size += _measure(value)
+        if size > VALUES_BYTES_MAX:
+            raise Invalid(f"the elements of an iterable can take at most {VALUES_BYTES_MAX >> 20} MiB; split it")
+    return taken
+
+
 def to_json(value: Any) -> Any:
     """Convert the Python objects within a value: times, durations, paths, collections, and tasks to their ids."""
     if value is None or isinstance(value, (str, bytes, int, float)):
@@ -86,7 +114,7 @@ def to_json(value: Any) -> Any:
     if isinstance(value, Mapping):
         return {name: to_json(member) for name, member in value.items()}
     if hasattr(value, "__iter__"):
-        return [to_json(element) for element in value]
+        return [to_json(element) for element in (value if isinstance(value, list) else to_list(value))]
     return getattr(value, "id", value)
 
 
@@ -270,7 +298,8 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     options.update(file_options)
     shell = options.pop("shell", origin.get("shell"))
     members = [
-        make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options}) for task in tasks
+        make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
+        for task in list(limit_count(tasks))
     ]
     common = dict(options)
     if _sends_member_files(file_options):  # every stage has packed them for its own items

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._async import operation
-from ._definition import to_item, to_request
+from ._definition import to_item, to_list, to_request
 from ._errors import Error, Json, NotFound, check_item
 from ._task import Task
 from ._zone import load_zone
@@ -98,9 +98,9 @@ class Schedule:
             raise TypeError(f"workers must be a list such as ['node1']: {workers!r}")
         if isinstance(args, (str, bytes)):
             raise TypeError(f"args must be a list such as ['--draft']: {args!r}")
-        request: Json = {"env": env, "args": to_item(list(args)) or None}
+        request: Json = {"env": env, "args": to_item(to_list(args)) or None}
         if workers is not None:
-            request["workers"] = list(workers)
+            request["workers"] = to_list(workers)
         if all_workers:
             request["all_workers"] = True
         if date is not None:
