@@ -159,7 +159,7 @@ cmd_results(int argc, char **argv)
 	if (code == EXIT_OK)
 		code = print_results(&printer, request);
 	cli_table_print(printer.table);
-	csv_free(printer.csv);
+	csv_destroy(printer.csv);
 	json_decref(printer.reply);
 	return code;
 }

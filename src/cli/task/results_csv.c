@@ -130,12 +130,12 @@ csv_new(const char *fields, struct csv **csv)
 	if (code == EXIT_OK)
 		*csv = created;
 	else
-		csv_free(created);
+		csv_destroy(created);
 	return code;
 }
 
 void
-csv_free(struct csv *csv)
+csv_destroy(struct csv *csv)
 {
 	if (csv)
 		free(csv->columns);

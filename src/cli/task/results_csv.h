@@ -15,7 +15,7 @@ struct csv;
  */
 int csv_new(const char *fields, struct csv **csv);
 /* csv may be NULL. */
-void csv_free(struct csv *csv);
+void csv_destroy(struct csv *csv);
 bool csv_has_column(const struct csv *csv, const char *field);
 void csv_print_header(const struct csv *csv);
 void csv_print_task(const struct csv *csv, const json_t *task);

@@ -103,7 +103,7 @@ class Unpacked(ArchiveCase):
         self.assertIn("ZKQ-INSTALL(7)", self.shell("zkq/bin/zkq help install"))
         self.assertIn("ZKQ-KUBERNETES(7)", self.shell("zkq/bin/zkq help kubernetes"))
         self.assertEqual(self.shell("zkq/bin/zkq help cookbook | true"), "")
-        for package in "inih jansson libcurl libevent libzlib nettle openssl uthash yaml zookeeper".split():
+        for package in "inih jansson libcsv libcurl libevent libzlib nettle openssl uthash yaml zookeeper".split():
             self.shell(f"ls zkq/share/doc/zkq/licenses/{package}*/*")
         # A library must not load its configuration or modules from a directory that another user could create.
         self.shell(f"grep -rlF {find_built('x86_64')} zkq", 1)
