@@ -43,6 +43,10 @@ size_parse(const char *text, uint64_t *bytes)
 	}
 	if (!*p && sum > 0 && sum < UNITLESS_MIN)
 		return MISSING_UNIT;
+	if (*p == ' ')
+		return "write the unit without a space, as in 2G";
+	if (*p == ',')
+		return "write decimals after a point, as in 1.5G, and no separator of thousands";
 	if (*p) {
 		const char *found = strchr(letters, *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 		const char *rest = p + 1 + (p[1] == 'i');

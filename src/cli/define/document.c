@@ -26,6 +26,7 @@
 #define BYTES_MAX (16 << 20) /* of the text, and of the values after aliases are expanded */
 #define VALUE_BYTES 32       /* counted for each value, so that BYTES_MAX also limits their number */
 #define MERGE_KEY "<<"
+#define REPLACE_SPACES "replace them with: sed -i 's/\\xc2\\xa0/ /g'"
 
 struct reader {
 	yaml_parser_t parser;
@@ -33,6 +34,7 @@ struct reader {
 	FILE *in;
 	const char *name, *head;
 	size_t text_bytes, value_bytes;
+	bool has_no_break_space;
 	bool in_key;      /* "null" is the name of an option */
 	json_t *anchors;  /* by name: {"value", "bytes"} */
 	json_t *location; /* of the event */
@@ -87,6 +89,7 @@ on_read(void *context, unsigned char *buffer, size_t size, size_t *len)
 	if (*len == 0)
 		*len = fread(buffer, 1, size, reader->in);
 	reader->text_bytes += *len;
+	reader->has_no_break_space |= memmem(buffer, *len, NO_BREAK_SPACE, strlen(NO_BREAK_SPACE)) != NULL;
 	return !ferror(reader->in) && reader->text_bytes <= BYTES_MAX;
 }
 
@@ -125,8 +128,9 @@ report_parser_error(struct reader *reader)
 	else
 		set_location(reader, parser->problem_mark);
 	document_fatal(json_string_value(reader->location), NULL,
-	    "invalid YAML: %s; indent with spaces, and quote a value that contains ': ' or begins with one of *@{[",
-	    parser->problem);
+	    "invalid YAML: %s; indent with spaces, and quote a value that contains ': ' or begins with one of *@{[%s",
+	    parser->problem,
+	    reader->has_no_break_space ? "; the file has no-break spaces (U+00A0), so " REPLACE_SPACES : "");
 }
 
 static yaml_event_type_t
@@ -135,8 +139,14 @@ next_event(struct reader *reader)
 	yaml_event_delete(&reader->event);
 
 	const bool is_valid = yaml_parser_parse(&reader->parser, &reader->event);
-	if (reader->text_bytes > BYTES_MAX || reader->value_bytes > BYTES_MAX)
-		document_fatal(reader->name, NULL, "larger than 16 MiB, counting each use of an alias");
+	if (reader->text_bytes > BYTES_MAX)
+		document_fatal(reader->name, NULL, "larger than 16 MiB");
+	if (reader->value_bytes > BYTES_MAX)
+		document_fatal(reader->name, NULL,
+		    "its values are larger than 16 MiB, counting %d more bytes for each value, "
+		    "and each use of an alias; "
+		    "put long lists of items into files for 'each'",
+		    VALUE_BYTES);
 	if (!is_valid)
 		report_parser_error(reader);
 
@@ -173,6 +183,8 @@ read_scalar(struct reader *reader)
 	if (tag && strcmp(tag, YAML_STR_TAG) != 0)
 		reject(reader, "YAML tags are not supported; quote a value that begins with '!'");
 
+	if (is_plain && has_prefix(text, NO_BREAK_SPACE))
+		reject(reader, "no-break spaces (U+00A0) cannot indent; " REPLACE_SPACES);
 	if (is_plain && (len == 0 || (!reader->in_key && has_word(NULL_WORDS, text))))
 		return json_null();
 	return json_stringn_nocheck(text, len);

@@ -6,6 +6,8 @@
 
 #include "definition/text/yaml_text.h"
 
+#include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 #include <yaml.h>
 
@@ -13,16 +15,44 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
-/* Quotes what other YAML tools would change into a number or a truth value. */
+#define DIGITS "0123456789"
+
+/* Returns whether YAML 1.1 or 1.2 may read a number that it would write in another way, such as 0x1F or 1.10. */
+static bool
+is_inexact_number(const char *text)
+{
+	const char *number = text + (text[0] == '-' || text[0] == '+');
+	const char *rest = number + strspn(number, DIGITS ".:_");
+
+	if (!number[strspn(number, DIGITS)])
+		return text[0] == '+' || (number[0] == '0' && strcmp(text, "0") != 0);
+	if (number[0] == '0' && strchr("xob", number[1]))
+		return true;
+	if (rest > number && (*rest == 'e' || *rest == 'E'))
+		rest += 1 + strspn(rest + 1, "+-" DIGITS);
+	return !*rest;
+}
+
+/* Returns whether other YAML tools read a truth value, a special number, a date or a merge. */
+static bool
+is_special(const char *text)
+{
+	char word[sizeof "false"] = "";
+	int date_len = 0;
+
+	for (size_t i = 0; strlen(text) < sizeof word && text[i]; i++)
+		word[i] = (char)tolower((unsigned char)text[i]);
+	(void)sscanf(text, "%*4[0-9]-%*2[0-9]-%*2[0-9]%n", &date_len);
+	return date_len > 0 || has_word("yes no on off true false .inf -.inf +.inf .nan << = " NULL_WORDS, word);
+}
+
+/* Quotes what other YAML tools would change or refuse. */
 static yaml_scalar_style_t
 choose_style(const char *text)
 {
-	const bool is_numeric = !text[strspn(text, "0123456789.:_")];
-
 	if (strchr(text, '\n'))
 		return YAML_LITERAL_SCALAR_STYLE;
-	if (!text[0] || has_word("yes no on off true false " NULL_WORDS, text) ||
-	    (is_numeric && (strpbrk(text, ".:_") || (text[0] == '0' && text[1]))))
+	if (!text[0] || is_special(text) || is_inexact_number(text) || has_prefix(text, NO_BREAK_SPACE))
 		return YAML_SINGLE_QUOTED_SCALAR_STYLE;
 	return YAML_ANY_SCALAR_STYLE;
 }
