@@ -43,7 +43,10 @@ reach_kept_since(const struct zkq_call *call, struct reach reach)
 {
 	if (!has_record(reach.settings))
 		return 0;
-	return MAX(ensemble_clock_now(call->handle) - reach.settings->record.queue.retain_age_ms, 0);
+
+	const int64_t now_ms = ensemble_clock_now(call->handle);
+
+	return MAX(now_ms - reach.settings->record.queue.retain_age_ms, 0);
 }
 
 bool

@@ -217,7 +217,8 @@ class Status(unittest.TestCase):
             self.assertLessEqual(requests, least + problems + 50)
             stories.report_figure("zkq status --count=50 with 10,000 tasks", 1000 * seconds, "ms", 300)
             requests, seconds = self.cost(cluster, "status", "-o", "id", times=3)
-            self.assertLessEqual(requests, least)
+            # A script also gets the results in the store, and two reads show whether it must prepare to merge them.
+            self.assertLessEqual(requests, least + 2)
             # A script gets all, with their names: of a batch they are one read.
             self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id,name").stdout.count(" true\n"), count)
             requests, seconds = self.cost(cluster, "status", times=3)

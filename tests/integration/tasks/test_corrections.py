@@ -173,7 +173,7 @@ class Corrections(unittest.TestCase):
         client.write("p.yaml", "env: {A: $ZKQ_QUEUE}\nstages: [{command: [test, $A, =, '$${zkq:A}']}]")
         zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
         summaries = [zkq(*start, code=1).stderr for start in (["run", "p.yaml"], ["cron", "run", "-f", "etl"])]
-        self.assertIn("[test, '${A}', =, '$${zkq:A}']", zkq("cron", "show", "etl").stdout)
+        self.assertIn("[test, '${A}', '=', '$${zkq:A}']", zkq("cron", "show", "etl").stdout)
         for shown in summaries:
             self.assertRegex(shown, r"test '\${A}' = '\$?\${zkq:A}'")
         client.write("p.yaml", "stages: [{command: echo corrected}]")

@@ -218,8 +218,8 @@ moved_check_given_up(const struct rebuild *rebuild)
 		EACH_NUMBER (number, get_string(stage, "numbers"))
 			if (rebuild->given_up[number] && rebuild->changed[number] & CHANGED_POSITION)
 				return call_fail(rebuild->call, ZKQ_EINVAL,
-				    "the items have moved, so giving up %s would drop another item; put the items back in "
-				    "their old order, or use --rerun-changed without --skip",
+				    "the items have moved, so giving up %s would drop another item; put the items "
+				    "back in their old order, or use --rerun-changed without --skip",
 				    rebuild_name_member(rebuild, number));
 	return ZKQ_OK;
 }
