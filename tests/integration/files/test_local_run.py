@@ -442,14 +442,15 @@ class Step:
         return locked
 
     def check_nothing_is_destroyed(self, found):
-        """Contents may be replaced by those of a returned file, as with scp. Otherwise they stay, or go to the
-        trash."""
+        """Contents that a task was given may be replaced by those of a returned file. Others stay, or go to the trash.
+        Each step has its own notes, so zkq does not know the outputs of an earlier one."""
         trash = {(name, abbreviate(data)) for name, data in read_trash(self.local)}
         for name, old in self.edited.items():
-            versions = [old, *(left.get(name) for _, left in self.members if self.is_requested(name))]
+            was_given = any(name in sent and sent[name][:2] == old[:2] for sent, _ in self.members)
+            versions = [old, *(left.get(name) for _, left in self.members if was_given and self.is_requested(name))]
             is_in_place = name in found and any(has_data(one) and one[:2] == found[name][:2] for one in versions)
             if has_data(old) and not is_in_place and (name, old.value) not in trash:
-                raise Wrong("write-back has destroyed contents that scp would have left", name)
+                raise Wrong("write-back has destroyed contents", name)
 
     def find_bad_link(self, changes, left):
         for name, entry in changes.items():
@@ -614,13 +615,14 @@ class Step:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
             reasons += [
-                "all that a pattern matches is excluded"
-                for _, left in self.members
+                "all written files that a pattern matches are excluded"
+                for (_, left), written in zip(self.members, self.written)
                 for one in set(self.patterns) - {"."}
                 if {
                     self.is_requested(name)
                     for name, entry in left.items()
                     if is_covered(name, [one]) and entry.type != "directory"
+                    if name in written or not self.is_requested(name)
                 }
                 == {False}
             ]

@@ -3,7 +3,7 @@
 
 test_local_retry.py repeats one piece of work. Here, each command is new, and may receive the files of the one before
 it. Tasks and the user only append unique lines, or move them to another file. The reference is a ledger of these lines.
-A line in the trash is not lost, and a returned file may replace one that was not sent; see zkq-files(7).
+A line in the trash is not lost, and a task may replace a file that an earlier one has created; see zkq-files(7).
 """
 import itertools
 import unittest
@@ -128,22 +128,26 @@ def run_collection(trial, days):
     """Each day, a task moves the lines of new files to an archive, which the user may forget to send."""
     directory = Directory(trial)
     directory.append("in/first")
-    wanted = []
+    wanted, created = [], []
     for number, day in enumerate(days):
         for arrival in range(day["arrivals"]):
             directory.append("in/%d.%d" % (number, arrival))
         run = ["run", *FORMS[day["form"]]]
         script = "for f in $(find in -type f); do cat $f; %s; done >>archive" % day["removal"]
         sends_archive = day["sends_archive"] and number > 0
-        if not sends_archive and directory.read("in/*"):
-            directory.ledger -= set(wanted) - set(directory.read(TRASH + "/**/*"))  # as with scp
+        if not sends_archive and directory.read("in/*") and wanted == created:
+            directory.ledger -= set(wanted) - set(directory.read(TRASH + "/**/*"))
         wanted = wanted * sends_archive + directory.read("in/*")
         if directory.zkq(*run, *["--send=archive"] * sends_archive, "--send=in", "--return=.", "--shell", script):
             raise Wrong("ordinary work was refused")
+        if not sends_archive:
+            created = list(wanted)
         if day["extension"]:
             trial.note("extension with " + day["extension"])
             wanted.append(next(directory.lines))
             directory.zkq(*run, day["extension"], "--return=archive", "--shell", "echo %s >>archive" % wanted[-1])
+            if not sends_archive and day["extension"] == "--receive=last":
+                created = list(wanted)
         if sorted(directory.read("archive")) != sorted(wanted) or directory.read("in/*"):
             raise Wrong(
                 "the archive does not have each line once", wanted, directory.read("archive"), directory.read("in/*")

@@ -73,6 +73,75 @@ class Trash(unittest.TestCase):
         self.assertEqual({stat.S_IMODE(path.stat().st_mode) for path in (directory, directory.parent)}, {0o700})
         self.assertEqual(client.read(TRASH + "/.gitignore"), "*\n")
 
+    def test_replaced_file_that_no_task_has_seen(self):
+        client = self.new_client("ledger", "sent", "same", "__pycache__/a.pyc")
+        client.write("empty", "")
+        script = (
+            "mkdir __pycache__; printf + | tee -a ledger sent empty __pycache__/a.pyc; printf same >same; chmod +x same"
+        )
+        done = client.zkq("run", "-q", "--send=sent", "--return=.", "--shell", script)
+        self.assertRegex(done.stderr, "moved 1 replaced file to .zkq-trash/default[^:]*: ledger\n.*send it too\n")
+        self.assertEqual(read_trash(client.directory), [("ledger", b"ledger")])
+        # A file that was changed in place is no mere output, and neither is an output that the user has corrected.
+        client.write("ledger", "corrected")
+        client.zkq("run", "--return=.", "--shell", "printf new | tee ledger sent")
+        wanted = [("ledger", b"corrected"), ("ledger", b"ledger"), ("sent", b"sent+")]
+        self.assertEqual(read_trash(client.directory), wanted)
+
+    def test_directory_that_was_exchanged_before_apply(self):
+        client = self.new_client("approved/report")
+        client.submit("--wait", "--return=out", "--shell", "mkdir out; printf new >out/report")
+        os.rename(client.path("approved"), client.path("out"))
+        client.zkq("get", "--apply", "last")
+        self.assertEqual(read_trash(client.directory), [("out/report", b"approved/report")])
+
+    def test_repeated_commands_leave_nothing(self):
+        """The first command is that of the README."""
+        client = self.new_client()
+        for count in range(1, 11):
+            client.write("data.txt", "line\n" * count)
+            client.zkq(*"run --send data.txt --return sorted.txt -- sort -r -o sorted.txt data.txt".split())
+        for number, options in enumerate([["--directory=out"], ["--force", "--directory=" + client.path("out")]]):
+            client.submit("--wait", "--return=a", "--shell", "echo get %d >a" % number)
+            client.zkq("get", *options, "last")
+            client.zkq("run", "--array=1", "--return=out", "--shell", "mkdir out; echo run >out/a")
+        self.assertEqual(sorted(os.listdir(client.directory)), ["data.txt", "out", "sorted.txt"])
+
+    def test_notes_of_outputs(self):
+        """Each directory has its own note, which neither grows with each run nor stays for ever."""
+        client, other, state = self.new_client(), self.new_client(), self.new_client()
+
+        def run(who, text):
+            who.zkq("run", "--return=a", "--shell", "printf %s >a" % text, env={"ZKQ_LAST": state.path("last")})
+
+        run(client, "1")
+        (note,) = pathlib.Path(state.path("last-outputs")).glob("[!.]*")
+        other.write("a", "1")
+        run(other, "2")
+        self.assertEqual(read_trash(other.directory), [("a", b"1")])
+        note.write_text("damaged\n" + note.read_text() * 5000)
+        run(client, "2")
+        self.assertEqual((read_trash(client.directory), note.read_text().count("\n")), ([], 2))
+
+        for path in note, note.with_name(".expired"):
+            self.assertTrue(path.exists())
+            os.utime(path, (0, 0))
+            run(other, path.name)
+        self.assertEqual((note.exists(), len(read_trash(other.directory))), (False, 1))
+        note.parent.chmod(0o777)
+        run(other, "3")
+        self.assertEqual(len(read_trash(other.directory)), 2)
+
+    def test_replacing_without_a_usable_trash(self):
+        """As in a read-only directory, only a file that would be lost causes a refusal."""
+        client = self.new_client(TRASH, "out/a")
+        command = ["run", "--return=out", "--shell", "mkdir out; echo $ZKQ_ID >out/a"]
+        advice = client.zkq(*command, code=125).stderr
+        self.assertIn("move the file away", advice)
+        os.rename(client.path("out/a"), client.path("mine"))
+        client.zkq(*advice.rpartition(": zkq ")[2].split())
+        client.zkq(*command)
+
     def test_never_sent_or_returned(self):
         client = self.new_client(
             TRASH + "/id/a.deleted", "d/" + TRASH + "/id/b.deleted", TRASH + "-1000/id/c.deleted", ".rc"
@@ -223,12 +292,12 @@ class Trash(unittest.TestCase):
         """Kills a client before it makes a system call for the number-th time, and completes its write-back. Returns
         False if it has finished first."""
         removed = ["d/deleted", "emptied", "moved", "to-directory", "to-link"]
-        client = self.new_client("edited", "to-file/a", "unsent", *removed)
+        client = self.new_client("edited", "to-file/a", "unsent", "replaced", *removed)
         script = (
             "rm -r d to-*; : >emptied; mv moved new; printf + >>edited; mkdir to-directory; touch to-directory/a; "
-            "ln -s new to-link; touch to-file unsent"
+            "ln -s new to-link; touch to-file unsent; printf new >replaced"
         )
-        sent = ["--send=" + name for name in os.listdir(client.directory) if name != "unsent"]
+        sent = ["--send=" + name for name in os.listdir(client.directory) if name not in ("unsent", "replaced")]
         tracer = [
             "strace",
             "-o/dev/null",
@@ -240,7 +309,7 @@ class Trash(unittest.TestCase):
         trash = dict(read_trash(client.directory))
         self.assertEqual(trash, {name: name.encode() for name in trash})
         self.assertIn(client.read("edited"), ["edited", "edited+"])
-        for name in set(removed) - set(trash):
+        for name in {*removed, "replaced"} - set(trash):
             self.assertEqual(client.read(name), name)
 
         # A client that is killed before it prints the id has not recorded its submission.
@@ -253,13 +322,14 @@ class Trash(unittest.TestCase):
                 "edited": "edited+",
                 "emptied": "",
                 "new": "moved",
+                "replaced": "new",
                 "to-file": "",
                 "to-link": "moved",
                 "unsent": "",
             }
             self.assertEqual({name: client.read(name) for name in names - {"to-directory"}}, wanted)
             self.assertEqual(os.listdir(client.path("to-directory")), ["a"])
-            self.assertEqual(set(dict(read_trash(client.directory))), {*removed, "to-file/a", "unsent"})
+            self.assertEqual(set(dict(read_trash(client.directory))), {*removed, "to-file/a", "unsent", "replaced"})
         return done.returncode != 0
 
     @stories.slow

@@ -831,7 +831,7 @@ stages:
                 self.assertEqual(read_files(client.directory), wanted)
 
     def test_no_other_job_hides_a_removal_from_a_kept_result(self):
-        """One command retries two jobs. The other job returns the removed file as it was sent, or writes the same contents."""
+        """One command retries two jobs. The other job passes the removed file on, or writes the same contents."""
         for action, is_first in itertools.product(["true", "test {} != 2 || echo new >out/removed"], [True, False]):
             with self.subTest(action=action, is_first=is_first):
                 client = self.new_client("out/removed")
