@@ -120,7 +120,8 @@ struct task_spec {
 	 */
 	const char *needs, *needs_any;
 	bool final;
-	bool intermediate;  /* a later stage receives its files */
+	bool no_write_back; /* the field write_back is false */
+	bool intermediate;  /* only later stages get its files */
 	bool job_files;     /* the script and sent files are stored with the job */
 	const char *job_id; /* added by the worker when it starts the member; NULL = none */
 	int job_size;       /* number of members when the job was first submitted; 0 = unset */

@@ -151,6 +151,7 @@ START_TEST(mistakes_in_a_graph_are_refused)
 		{ "'receive_optional':['parts'],'after_any':['parts']", "is also in after_any;" },
 		{ "'receive_optional':['parts'],'array':'1-2'", "no error" },
 		{ FROM_PARTS, "is set by zkq" },
+		{ "'write_back':'no'", "write_back" },
 		{ "'items':['a','b','c'],'receive_each':['parts']", "no error" },
 		{ "'final':true,'receive':['parts']", "no error" },
 	};
@@ -160,6 +161,10 @@ START_TEST(mistakes_in_a_graph_are_refused)
 		    "{'job':{'tasks':[{'argv':['true'],%s},{'label':'plain','argv':['true']}," PARTS "]}}", rows[i][0]);
 		check_contains(error_message(), rows[i][1]);
 	}
+	invoke("job.submit", "{'job':{'defaults':{'write_back':false},'tasks':[" PARTS "]}}");
+	check_contains(error_message(), "write_back: cannot be a default");
+	invoke("task.submit", "{'tasks':[{'argv':['true'],'write_back':false}]}");
+	check_contains(error_message(), "write_back: applies only to a stage");
 }
 END_TEST
 

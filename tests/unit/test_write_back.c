@@ -82,11 +82,16 @@ check_unchanged(struct versions versions, unsigned flags)
 {
 	struct manifest_entry returned = *versions.returned;
 
-	if (returned.type == ENTRY_DELETED || versions.local->type == ENTRY_DELETED || versions.earlier)
+	if (returned.type == ENTRY_DELETED || versions.earlier)
 		return;
 	returned.provenance = NULL;
 	returned.flags = flags;
 	versions.returned = &returned;
+	/* Only a file from another directory can be new here. */
+	if (versions.local->type == ENTRY_DELETED) {
+		ck_assert(rule_write_back(&versions) != DECISION_WRITE || (!versions.sent && flags & ENTRY_EXTERNAL));
+		return;
+	}
 	if (rule_write_back(&versions) == DECISION_WRITE)
 		ck_assert(versions.is_named && versions.is_untouched && !versions.sent);
 	if (rule_download(&versions, true) == DECISION_WRITE)

@@ -93,6 +93,7 @@ known_members_clear(void)
 
 		free_strings(member);
 		json_decref(member->expected);
+		json_decref(member->passed_on);
 		free(member);
 		member = next;
 	}

@@ -15,9 +15,10 @@ struct known_member {
 	char *label;             /* of its stage, or NULL */
 	char *needs, *needs_any; /* lists such as "1-3,7" of lower numbers, or NULL */
 	json_t *expected;        /* owned; from returned_expect(), or NULL if none of its files are written */
-	bool is_bound;           /* its stored definition names a worker, so its output always has a tag */
-	bool is_queued;          /* it has its place in the order of the output */
-	bool has_result;         /* from an earlier try */
+	json_t *passed_on; /* owned; the options for unapplied_record_stage(), if only later stages get its files */
+	bool is_bound;     /* its stored definition names a worker, so its output always has a tag */
+	bool is_queued;    /* it has its place in the order of the output */
+	bool has_result;   /* from an earlier try */
 };
 
 /*

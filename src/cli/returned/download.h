@@ -28,7 +28,12 @@ int download_finish_merge(const char *applied_id);
 const struct manifest_merge *download_get_newest(void);
 int download_result(const json_t *ended, const struct download_options *options, json_t *names);
 /*
- * Call this after the downloads for this task, job or selection of members. In the directory of the submission, it
- * keeps edits visible to make (edits.h).
+ * Call this, also for --apply, for each member of the whole job whose files only later stages get. In the directory of
+ * the submission, the command then fails if those files leave local ones outdated (unapplied.h).
  */
-void download_finish(const char *id);
+void download_pass_over(const json_t *member, const struct download_options *options);
+/*
+ * Call this after the downloads for this task, job or selection of members. In the directory of the submission, it
+ * keeps edits visible to make (edits.h). code is the exit code so far. Returns that of the command.
+ */
+int download_finish(const char *id, int code);

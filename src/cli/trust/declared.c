@@ -435,6 +435,7 @@ unite_send_options(json_t *to, const json_t *from)
 {
 	unite_field(to, from, "excluded");
 	unite_field(to, from, "share");
+	copy_members(to, from, "write_back");
 }
 
 void
@@ -443,7 +444,8 @@ declared_add_send_options(json_t *options, const json_t *definition)
 	json_auto_t *layers = list_layers(definition, json_array());
 
 	EACH_ITEM (layer, layers)
-		if (get_element(layer, "excluded", 0) || get_element(layer, "share", 0))
+		if (get_element(layer, "excluded", 0) || get_element(layer, "share", 0) ||
+		    json_object_get(layer, "write_back"))
 			unite_send_options(ensure_object(options, get_string_or(layer, "label", "")), layer);
 }
 

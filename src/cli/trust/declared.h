@@ -39,8 +39,8 @@ bool declared_covers(const json_t *declared, const json_t *holder, bool any_item
 bool declared_covers_result(const json_t *declared, const json_t *spec, bool any_items);
 
 /*
- * Adds the fields "excluded" and "share" of a definition, as for declared_add(), to an object. Its keys are the labels
- * of the stages, and "" for all members.
+ * Adds the fields "excluded", "share" and "write_back" of a definition, as for declared_add(), to an object. Its keys
+ * are the labels of the stages, and "" for all members.
  */
 void declared_add_send_options(json_t *options, const json_t *definition);
 /* Returns a new object with those fields for the member with this name. For NULL, it has those of all stages. */

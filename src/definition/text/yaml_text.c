@@ -74,8 +74,9 @@ add_node(yaml_document_t *document, json_t *value)
 	const char *key;
 	json_t *member;
 
-	if (json_is_true(value))
-		return yaml_document_add_scalar(document, NULL, (yaml_char_t *)"true", -1, YAML_PLAIN_SCALAR_STYLE);
+	if (json_is_boolean(value))
+		return yaml_document_add_scalar(document, NULL, (yaml_char_t *)(json_is_true(value) ? "true" : "false"),
+		    -1, YAML_PLAIN_SCALAR_STYLE);
 	if (json_is_string(value))
 		return add_scalar(document, json_string_value(value), json_string_length(value));
 	const yaml_sequence_style_t style =

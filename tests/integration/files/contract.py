@@ -11,7 +11,8 @@ import itertools
 
 # command takes a tree, and returns what it writes, in which None deletes a path; or it returns None if it fails.
 # It returns NOTHING_TO_DO if it exits with the code of its skip-on. With is_optional, receive is receive-optional.
-Task = collections.namedtuple("Task", "name command send returns receive is_optional")
+# is_marked stands for "write-back: false".
+Task = collections.namedtuple("Task", "name command send returns receive is_optional is_marked")
 NOTHING_TO_DO = "nothing to do"
 Done = collections.namedtuple("Done", "task sent result submitted")
 Write = collections.namedtuple("Write", "task submitted contents")
@@ -19,12 +20,14 @@ Write = collections.namedtuple("Write", "task submitted contents")
 Outcome = collections.namedtuple("Outcome", "succeeds refusal directory")
 
 TWO_VERSIONS = "2: two tasks have written one path differently"
+OUTDATED = "3: a stage has changed a local file only for later stages"
 CONFLICT = "4: the user has changed a file that the task has written"
 RECREATED = "6: a deleted file was created with the path of one that an earlier command has sent"
 OTHER_VERSION = "7: a received file was made from another version than the sent one"
 REMOVED = "7: a kept result writes or passes on a sent file that the user has removed"
 MISSING = "7: the user has removed a returned file that no task has written"
 DIFFERS = "8: get may not replace a file"
+OBSOLETE = "8: get would leave a file that the task has deleted"
 
 
 class Refused(Exception):
@@ -53,11 +56,23 @@ class Directory:
     files: dict
     trash: list = dataclasses.field(default_factory=list)  # of pairs of a path and its contents
     edited: dict = dataclasses.field(default_factory=dict)  # for a path, the time of the user's last edit
+    outputs: dict = dataclasses.field(default_factory=dict)  # for a path, the last new file that zkq has put there
     now: int = 0  # the number of commands so far
 
     def edit(self, writes):
         self.files = without_deleted(self.files | writes)
         self.edited |= dict.fromkeys(writes, self.now)
+
+    def deliver(self, versions):  # 5, 6
+        for path, version in versions.items():
+            old = self.files.get(path)
+            is_known = old in version.states or old == self.outputs.get(path)
+            if version.contents is None or old and not (version.contents and is_known):
+                self.trash.append((path, old))
+            if version.base is None and version.contents is not None:
+                self.outputs[path] = version.contents
+        # For later commands, the user has made these changes.
+        self.edit({path: version.contents for path, version in versions.items()})
 
 
 def without_deleted(tree):
@@ -122,7 +137,7 @@ class Run:
         self.sendable = stored or self.before
         self.sent = {task.name: select(self.sendable, task.send) for task in tasks}
         self.inputs = [path for task in tasks for path in task.send]
-        self.received = {name for task in tasks for name in task.receive}
+        self.received = {name for task in tasks for name in task.receive + [task.name] * task.is_marked}
         self.given_up, self.skipped = set(), set()
         self.refusal = None
 
@@ -167,6 +182,24 @@ class Run:
 
     def list_final(self):  # 3
         return [self.done[name] for name in self.sent if name in self.done and name not in self.received]
+
+    def leaves_outdated(self, files, delivered):  # 3
+        """Returns whether a local file differs from the last version that a stage has made only for later ones."""
+        changes = [
+            (path, version)
+            for name in self.received & self.sent.keys() & self.done.keys()
+            for path, version in self.done[name].result.items()
+            if version.writes and version.writes[-1].task == name and not self.done[name].task.is_marked
+        ]
+        for path, version in changes:
+            others = [other for its_path, other in [*changes, *delivered.items()] if its_path == path]
+            if any(other.follows(version) and other.contents != version.contents for other in others):
+                continue
+            if version.base is None and path in delivered:
+                continue
+            if version.contents != version.base and files.get(path) not in (None, version.contents):
+                return True
+        return False
 
     def find_sent(self, task, path, version):
         """Returns the contents that this command has sent to a task, or to the sources whose change it passes on."""
@@ -221,7 +254,7 @@ class Run:
                 continue
             if not earlier or earlier.contents != local:
                 self.check_edits(path, version, sent, local)
-            writes[path] = version.contents
+            writes[path] = version
         return writes, missing
 
     def write_back(self, results, has_succeeded):
@@ -234,15 +267,14 @@ class Run:
                 refusal = str(error)
                 continue
             missing |= removed
-            for path, contents in writes.items():  # 6
-                if contents is None or directory.files.get(path) and not contents:
-                    directory.trash.append((path, directory.files[path]))
-            directory.edit(writes)  # for later commands, the user has made these changes
+            directory.deliver(writes)
             delivered |= {
                 path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes
             }
         if has_succeeded and missing - delivered.keys():
             refusal = MISSING
+        if has_succeeded and not refusal and self.leaves_outdated(directory.files, delivered):
+            refusal = OUTDATED
         return Outcome(has_succeeded and not refusal, refusal, directory)
 
     def changes_input(self, done):  # 3
@@ -260,9 +292,10 @@ class Run:
         return [self.write_back(order, has_succeeded) for order in itertools.permutations(ready)]
 
 
-def get(results, files, force):  # 8
+def get(run, files, force):  # 8
     """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal
     patterns."""
+    results = run.list_final()
     try:
         merged = merge(results)
     except Refused as error:
@@ -270,6 +303,8 @@ def get(results, files, force):  # 8
     writes, refusal = {}, None
     for path, version in merged.items():
         local = files.get(path)
+        if version.contents is None and local is not None and (version.base is not None or local in version.states):
+            refusal = OBSOLETE
         if version.contents in (None, local):
             continue
         is_output = version.contents != version.base or local in version.states
@@ -277,4 +312,7 @@ def get(results, files, force):  # 8
             writes[path] = version.contents
         elif version.writes or "." not in results[0].task.returns:
             refusal = DIFFERS
+    delivered = {path: version for path, version in merged.items() if version.writes}
+    if not refusal and run.leaves_outdated(files | writes, delivered):
+        refusal = OUTDATED
     return writes, refusal

@@ -144,7 +144,7 @@ class Apply(unittest.TestCase):
         client.zkq("cron", "set", "move", "--at=@yearly", *IN_PLACE, "mv a b")
         client.zkq("cron", "run", "--wait", "move")
         self.refuse(client, "with 'zkq cron run --follow'", "last")
-        self.assertIn("use --apply to delete them", client.zkq("get", "last").stderr)
+        self.assertNotIn("--apply", client.zkq("get", "last", code=1).stderr)
         client.zkq("cron", "run", "--follow", "move")
         self.apply(client, {"b": "a"})
 
@@ -238,8 +238,8 @@ class Apply(unittest.TestCase):
                 "stages:\n  a: {send: data, return: data, shell: 'printf a >>data'}\n"
                 "  b: {receive: a, shell: cp data copy%s}\n" % returned,
             )
-            done = client.zkq("get", "--apply", client.submit("--wait", "p.yaml"))
-            self.assertIn("stage a has changed 1 sent file only for later stages: data;", done.stderr)
+            done = client.zkq("get", "--apply", client.submit("--wait", "p.yaml"), code=1)
+            self.assertIn("stage a has changed 1 of your files only for later stages: data;", done.stderr)
             self.assertEqual((done.stdout, client.read("data")), (names, "data"))
 
     def test_links(self):

@@ -7,6 +7,7 @@ yesterday's run, then a run in which one task may fail, the user's edits, and a 
 One invariant does not rely on the model: write-back destroys no contents that scp would have left.
 """
 import json
+import re
 import subprocess
 import unittest
 
@@ -65,6 +66,7 @@ def cases():
             "send": st.sampled_from([["."], ["."], ["in"], ["in"], [], []]),
             "return": st.sampled_from([["."], ["."], ["."], ["in"], ["out"], ["in", "out"]]),
             "is_optional": st.sampled_from([False, False, True]),  # its sources are in receive-optional
+            "is_marked": st.sampled_from([False, False, False, True]),
         }
     )
     return st.fixed_dictionaries(
@@ -160,7 +162,12 @@ class Story:
         is_optional = bool(names) and spec["is_optional"] and self.case["mode"] != "receive"
         if is_optional:
             self.trial.note("receive-optional")
-        return contract.Task(name, command, spec["send"], returns, names, is_optional)
+        is_marked = (
+            spec["is_marked"] and number + 1 < len(SHAPES[self.case["shape"]]) and self.case["mode"] != "receive"
+        )
+        if is_marked:
+            self.trial.note("write-back: false")
+        return contract.Task(name, command, spec["send"], returns, names, is_optional, is_marked)
 
     def describe(self, tasks, edits=()):
         """Returns the arguments that submit the tasks. A command that precedes them stands in for the user."""
@@ -185,6 +192,8 @@ class Story:
                 "skip-on": 99 * (task.name == self.case["empty"]),
             }
             stages[task.name] = {key: value for key, value in fields.items() if value}
+            if task.is_marked:
+                stages[task.name]["write-back"] = False
         (self.local / "p.yaml").write_text("---\n" + json.dumps({"stages": stages}))
         return ["p.yaml"]
 
@@ -222,7 +231,7 @@ class Story:
         outcome = outcomes[wanted.index(found)]
         for path, _ in outcome.directory.trash[len(self.model.trash) :]:
             self.trial.note("trash")
-            if path not in ended.stderr.partition(" deleted or emptied file")[2].partition("may be the only copies")[0]:
+            if path not in "".join(re.findall("moved .* to .zkq-trash/.*", ended.stderr)):
                 raise Wrong("a file has moved to the trash without a message", path)
         if outcome.refusal:
             self.trial.refused(outcome.refusal)
@@ -234,13 +243,13 @@ class Story:
         return self.follow(["run", *self.describe(tasks, edits)], tasks, edits)
 
     def submit(self, tasks):
-        """Runs tasks without a write-back. Returns their final results, or None if they are refused."""
+        """Runs tasks without a write-back. Returns their Run, or None if they are refused."""
         run = contract.Run(self.model, tasks, self.done)
         ended = self.zkq("submit", "--wait", *self.describe(tasks))
         if run.execute() != (ended.returncode == 0):
             raise Wrong("the exit status of a submission differs from the contract", run.refusal)
         self.ids[tasks[0].name] = ended.stdout.strip()
-        return self.trial.refused(run.refusal) if run.refusal else run.list_final()
+        return self.trial.refused(run.refusal) if run.refusal else run
 
     def start(self, tasks):
         """Returns whether the story can continue."""
@@ -286,11 +295,11 @@ class Story:
             self.run(self.tasks[-1:])
 
     def play_get(self):
-        results = self.submit(self.tasks)
-        if results is None:
+        run = self.submit(self.tasks)
+        if run is None:
             return
         self.edit()
-        writes, refusal = contract.get(results, self.model.files, self.case["force"])
+        writes, refusal = contract.get(run, self.model.files, self.case["force"])
         ended = self.zkq("get", *["--force"] * self.case["force"], "last")
         files, trash = self.read()
         if refusal:
@@ -326,7 +335,7 @@ def run_case(trial, case):
 
 def make_cleaning_case(shape, mode, empty, returns):
     """The user removes the outputs after s2 has failed. returns is that of s1, and the others return all outputs."""
-    task = {"operations": [("make", None)], "send": ["."], "return": ["out"], "is_optional": True}
+    task = {"operations": [("make", None)], "send": ["."], "return": ["out"], "is_optional": True, "is_marked": False}
     case = {"shape": shape, "mode": mode, "empty": empty, "tasks": [task, {**task, "return": returns}, task]}
     return {**case, "missing": [], "yesterday": False, "broken": 2, "follows": True, "cleans": True, "edits": []}
 

@@ -107,10 +107,10 @@ class Files(unittest.TestCase):
             return found
 
         for options, code, member in (([], 0, ""), ([], 3, ""), (["--array=1"], 0, "[1]")):
-            done = client.zkq("run", *options, "./job.sh", str(code), code=code)
-            self.assertEqual("leaves out hidden files" in done.stderr, code == 0)
+            done = client.zkq("run", *options, "./job.sh", str(code), code=code or 125)
+            self.assertEqual(".rc is hidden" in done.stderr, code == 0)
             self.assertEqual(take(), ["job.sh"] if code else ["job.sh", "out", "out/a"])
-            self.assertIn("leaves out hidden files", client.zkq("get", "--trust-file", "last" + member).stderr)
+            self.assertIn(".rc is hidden", client.zkq("get", "--trust-file", "last" + member, code=1).stderr)
             self.assertEqual(take(), ["job.sh", "out", "out/a"])
         client.zkq("run", "--return=.asked", "./job.sh", "0")
         self.assertEqual(take(), [".asked", "job.sh"])
@@ -255,7 +255,7 @@ class Files(unittest.TestCase):
             self.assertEqual((result["state"], result["reason_code"]), ("failed", "ReturnFailed"))
         # A task that fails keeps its exit code, and returns what it has.
         client.zkq("run", "--return", "log", "--return", "none", "--shell", "echo failed >log; exit 3", code=3)
-        client.zkq("get", "last")
+        client.zkq("get", "last", code=1)
         self.assertEqual(client.read("log"), "failed\n")
         # The next task does not inherit the result file.
         self.assertNotIn("result", self.cluster.result(client.submit("true")))
@@ -319,7 +319,7 @@ class Files(unittest.TestCase):
             client.zkq("get", task, code=1)
             self.assertEqual((client.read("report"), client.read(log)), ("good", "why\n"))
         client.zkq("get", "--force", "last[1]", code=1)
-        client.zkq("get", "--directory=failed", "last[1]")
+        client.zkq("get", "--directory=failed", "last[1]", code=1)
         self.assertEqual((client.read("report"), client.read("failed/report")), ("good", ""))
 
     def test_retry_keeps_files(self):

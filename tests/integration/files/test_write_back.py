@@ -337,10 +337,8 @@ class WriteBack(unittest.TestCase):
     def test_get_deletes_nothing(self):
         client = self.new_client("a")
         client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
-        self.assertIn(
-            "has deleted 1 file that you still have", client.zkq("get", "--force", "--trust-file", "last").stderr
-        )
-        self.assertEqual(read_files(client.directory), {"a": "a", "b": "a"})
+        client.zkq("get", "--force", "--trust-file", "last", code=1)
+        self.assertEqual(read_files(client.directory), {"a": "a"})
 
     def test_definition_of_another_submitter_deletes_nothing(self):
         """The submitter knows the victim's files. Only a definition from the same directory deletes or writes any."""
@@ -702,8 +700,8 @@ stages:
   test: {receive: edit, shell: ls, return: delivered}
 """
         client = self.new_client("kept", "delivered", "same", "gone")
-        done = client.zkq("run", "-q", "--file=-", text=text)
-        self.assertIn("stage edit has changed 2 sent files only for later stages: gone, kept;", done.stderr)
+        done = client.zkq("run", "-q", "--file=-", text=text, code=125)
+        self.assertIn("stage edit has changed 2 of your files only for later stages: gone, kept;", done.stderr)
         client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
         self.assertEqual((client.read("kept"), client.read("DIR/kept")), ("kept", "keptmore\n"))
 

@@ -114,6 +114,12 @@ def compile_program(client, header_version):
     client.run("cc", "-I", source + "/include", "program.c", "-L", build + "/.libs", "-lzkq", "-o", "program")
 
 
+PATCHED = """stages:
+  patch: {send: conf, return: conf, shell: echo release >conf, write-back: false}
+  build: {receive: patch, shell: cat conf}
+"""
+
+
 class Work(unittest.TestCase):
     def check_files(self, client):
         data = os.urandom(LARGE_FILE_BYTES)
@@ -132,6 +138,17 @@ class Work(unittest.TestCase):
         client.submit("--wait", "--array=1-2", "--send=in/{}", "--return=in", "mv", "in/{}", "in/{}.done")
         client.zkq("get", "--apply", "last")
         self.assertEqual(sorted(os.listdir(client.path("in"))), ["1.done", "2.done"])
+
+    def check_stage_without_write_back(self, client):
+        """The daemons need not know the field."""
+        name = os.path.basename(client.directory) + "-patched"
+        client.write("conf", "debug")
+        client.write("patched.yaml", PATCHED)
+        client.zkq("cron", "set", name, "--at=@yearly", "patched.yaml")
+        for command in ["run", "patched.yaml"], ["cron", "run", "--follow", name]:
+            self.assertEqual(client.zkq(*command).stdout, "release\n")
+            client.zkq("get", "--apply", "last")
+        self.assertEqual(client.read("conf"), "debug")
 
     def check_corrected_pipeline(self, client, retry_version):
         client.write("numbers", "1\n2\n3\n4\n")
@@ -194,6 +211,8 @@ class Work(unittest.TestCase):
                 client = mixed.Client(cluster, name, client_version, by_url)
                 self.check_files(client)
                 self.check_apply(client)
+                if client_version == NEW and not by_url:
+                    self.check_stage_without_write_back(client)
                 self.check_corrected_pipeline(client, retry_version=client_version)
                 self.check_schedules(client)
                 self.check_stored_job(client)
