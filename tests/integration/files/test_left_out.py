@@ -97,6 +97,17 @@ class LeftOut(unittest.TestCase):
         for option in "--directory=DIR", "--directory={}":
             client.zkq("get", option, "last")
 
+    def test_earlier_download_of_a_stage(self):
+        client = self.new_client("source")
+        client.write("p.yaml", BUILD_AND_TEST % "")
+        client.zkq("run", "p.yaml")
+        client.zkq("get", "last/build")
+        client.write("source", "newer")
+        client.zkq("run", "p.yaml", code=125)
+        client.zkq("get", "last")
+        client.zkq("submit", "--wait", "--send=app", "p.yaml")
+        self.assertIn("later stages: app;", client.zkq("get", "last", code=1).stderr)
+
     def test_which_changes_of_stages_count(self):
         """The local files are f, which is sent, and the unsent g, dir/h and link/i, whose directory is a link."""
         rows = [
@@ -146,7 +157,7 @@ class LeftOut(unittest.TestCase):
         client.zkq("get", "--apply", "last")
         client.zkq("cron", "export", "exported/all.yaml")
         self.assertIn("write-back: false", client.read("exported/all.yaml"))
-        self.assertIn("unchanged", client.zkq("cron", "apply", "exported/all.yaml").stdout)
+        self.assertIn("unchanged", client.zkq("cron", "apply", "exported/all.yaml").stderr)
 
     def test_misplaced_write_back(self):
         client = self.new_client("source")

@@ -702,7 +702,7 @@ stages:
         client = self.new_client("kept", "delivered", "same", "gone")
         done = client.zkq("run", "-q", "--file=-", text=text, code=125)
         self.assertIn("stage edit has changed 2 of your files only for later stages: gone, kept;", done.stderr)
-        client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+        client.zkq(*re.search("'zkq (get [^']*)'", done.stderr)[1].split())
         self.assertEqual((client.read("kept"), client.read("DIR/kept")), ("kept", "keptmore\n"))
 
     def test_removed_output_that_is_not_restored_is_named(self):
@@ -723,7 +723,7 @@ stages:
             done = client.zkq("retry", "-qf", *options, "last", code=125)
             for done in done, client.zkq("get", "--apply", "last", code=1):
                 self.assertIn("1 sent file that you have removed was not restored: out/1;", done.stderr)
-            client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+            client.zkq(*re.search("'zkq (get [^']*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
 
     def test_old_files_of_a_member_without_a_result_are_not_restored(self):
@@ -749,7 +749,7 @@ stages:
             self.assertIn(" not restored: out/a/old, out/kept;", done.stderr)
             self.assertEqual(read_files(client.path("out")), {"sub/new": "written"})
             self.assertFalse(os.path.exists(client.path("out/a")))
-            client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+            client.zkq(*re.search("'zkq (get [^']*)'", done.stderr)[1].split())
             self.assertEqual(sorted(read_files(client.path("out"))), ["a/old", "kept", "sub/new"])
 
     def test_only_a_given_up_member_may_lack_its_file(self):

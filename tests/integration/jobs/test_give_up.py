@@ -302,7 +302,7 @@ class GiveUp(unittest.TestCase):
             "  a: {send: f.txt, shell: 'echo a >>f.txt', return: f.txt}\n"
             "  b: {receive: a, shell: 'false', return: f.txt}\n"
         )
-        self.assertIn("were passed on", self.zkq("retry", "--follow", "--skip=b", "last").stderr)
+        self.assertIn("later stages: f.txt;", self.zkq("retry", "--follow", "--skip=b", "last", code=125).stderr)
         self.assertEqual(self.user.read("f.txt"), "original\n")
 
     def test_proposed_command_completes_work_in_place(self):
