@@ -183,8 +183,9 @@ class Run:
     def list_final(self):  # 3
         return [self.done[name] for name in self.sent if name in self.done and name not in self.received]
 
-    def leaves_outdated(self, files, delivered):  # 3
-        """Returns whether a local file differs from the last version that a stage has made only for later ones."""
+    def leaves_outdated(self, files, delivered, ignored=()):  # 3
+        """Returns whether a local file differs from the last version that a stage has made only for later ones.
+        ignored has pairs of a path and contents, which a new file need not replace."""
         changes = [
             (path, version)
             for name in self.received & self.sent.keys() & self.done.keys()
@@ -195,7 +196,7 @@ class Run:
             others = [other for its_path, other in [*changes, *delivered.items()] if its_path == path]
             if any(other.follows(version) and other.contents != version.contents for other in others):
                 continue
-            if version.base is None and path in delivered:
+            if version.base is None and (path in delivered or (path, files.get(path)) in ignored):
                 continue
             if version.contents != version.base and files.get(path) not in (None, version.contents):
                 return True
@@ -292,10 +293,10 @@ class Run:
         return [self.write_back(order, has_succeeded) for order in itertools.permutations(ready)]
 
 
-def get(run, files, force):  # 8
+def get(run, directory, force):  # 8
     """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal
     patterns."""
-    results = run.list_final()
+    results, files = run.list_final(), directory.files
     try:
         merged = merge(results)
     except Refused as error:
@@ -313,6 +314,6 @@ def get(run, files, force):  # 8
         elif version.writes or "." not in results[0].task.returns:
             refusal = DIFFERS
     delivered = {path: version for path, version in merged.items() if version.writes}
-    if not refusal and run.leaves_outdated(files | writes, delivered):
+    if not refusal and run.leaves_outdated(files | writes, delivered, directory.outputs.items()):
         refusal = OUTDATED
     return writes, refusal

@@ -299,7 +299,7 @@ class Story:
         if run is None:
             return
         self.edit()
-        writes, refusal = contract.get(run, self.model.files, self.case["force"])
+        writes, refusal = contract.get(run, self.model, self.case["force"])
         ended = self.zkq("get", *["--force"] * self.case["force"], "last")
         files, trash = self.read()
         if refusal:

@@ -149,6 +149,15 @@ class LeftOut(unittest.TestCase):
         self.assertEqual([client.read(name) for name in ("app", "extra", "log")], ["app", "extra", "source"])
         self.assertEqual(client.zkq("get", "--directory=got", "last/unused").stdout, "extra\n")
 
+    def test_retry_that_adds_write_back(self):
+        client = self.new_client("source", "app")
+        for field, code in ("", 125), (", write-back: false", 0):
+            client.write("p.yaml", (BUILD_AND_TEST % "").replace("cp app log", "false"))
+            client.zkq("run", "p.yaml", code=1)
+            client.write("p.yaml", BUILD_AND_TEST % field)
+            client.zkq("retry", "--follow", "--reread", "last", code=code)
+            client.zkq("get", "--apply", "last", code=min(code, 1))
+
     def test_schedule_with_a_stage_without_write_back(self):
         client = self.new_client("source", "app")
         client.write("p.yaml", BUILD_AND_TEST % ", write-back: false")
@@ -157,7 +166,7 @@ class LeftOut(unittest.TestCase):
         client.zkq("get", "--apply", "last")
         client.zkq("cron", "export", "exported/all.yaml")
         self.assertIn("write-back: false", client.read("exported/all.yaml"))
-        self.assertIn("unchanged", client.zkq("cron", "apply", "exported/all.yaml").stderr)
+        self.assertIn("0 of 1 schedules changed", client.zkq("cron", "apply", "exported/all.yaml").stderr)
 
     def test_misplaced_write_back(self):
         client = self.new_client("source")

@@ -167,7 +167,7 @@ class NewestFiles(unittest.TestCase):
             ({"second": {**second, "items": list("ab")}}, ["1-3"], "0a0b"),
             ({"second": {**second, "send": ["{}", "a"], "shell": "cat a; : {}"}}, ["1-3"], "0a0a0a"),
             ({"second": {**second, "send": "VERSION"}}, [], "1.01.01.0"),
-            ({"middle": middle, "last": chain}, ["pair", "pair"], "0a0b0c"),
+            ({"first": {**first, "write-back": False}, "middle": middle, "last": chain}, ["pair", "pair"], "0a0b0c"),
         ):
             with self.subTest(stages):
                 for name in "abc":
