@@ -243,6 +243,7 @@ EXTRA_DIST += \
 	%D%/tasks/test_notify.py \
 	%D%/tasks/test_resubmit.py \
 	%D%/tasks/test_retries.py \
+	%D%/tasks/test_retry_edits.py \
 	%D%/tasks/test_services.py \
 	%D%/tasks/test_usage.py \
 	%D%/versions/__init__.py \

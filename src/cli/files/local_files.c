@@ -14,6 +14,7 @@
 #include "base/exit_codes.h"
 #include "base/members.h"
 #include "cli/files/local_inputs.h"
+#include "cli/files/record.h"
 #include "core/util/alloc.h"
 
 static json_t *roots;
@@ -63,8 +64,10 @@ local_is_permitted(const char *path)
 int
 local_open(const char *path, int flags)
 {
-	if (path && !(flags & O_PATH))
+	if (path && !(flags & O_PATH)) {
 		local_inputs_add(path);
+		record_add_input(path);
+	}
 	if (path)
 		return confine_open(confined ? roots : NULL, path, flags);
 	if (confined) {

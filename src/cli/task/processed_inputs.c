@@ -6,11 +6,14 @@
 
 #include "cli/task/processed_inputs.h"
 
+#include <stdlib.h>
+
 #include "base/exit_codes.h"
 #include "cli/common/call.h"
 #include "cli/common/task_view.h"
 #include "cli/files/files_stored.h"
 #include "cli/returned/fetch.h"
+#include "core/util/alloc.h"
 #include "files/manifest_merge.h"
 
 static void
@@ -49,32 +52,30 @@ is_processed(const struct manifest_entry *entry, const struct manifest *sent)
 }
 
 static int
-check_member(const char *id, const json_t *member, const struct manifest *sent)
+check_member(const json_t *member, const struct manifest *sent, char **why)
 {
 	const json_t *error = json_object_get(member, "error");
 
-	if (error)
-		return cli_fail(EXIT_NO, "Changed", id, true,
-		    "%s: not retried: %s, so it is unknown whether --rerun-changed would process a file a second time; "
-		    "submit the work that was given up as a new job",
-		    id, get_string_or(error, "message", "a result cannot be read"));
+	if (error) {
+		*why = xasprintf("%s, so it is unknown whether --rerun-changed would process a file a second time",
+		    get_string_or(error, "message", "a result cannot be read"));
+		return 0;
+	}
 
 	struct manifest returned = { 0 };
-	int code = fetch_returned(member, &returned, false);
+	const int code = fetch_returned(member, &returned, false);
 
 	EACH_ENTRY (entry, &returned)
-		if (code == 0 && is_processed(entry, sent))
-			code = cli_fail(EXIT_NO, "Changed", id, true,
-			    "%s: not retried: %s has already changed %s, and --rerun-changed could process that file a "
-			    "second time; submit the work that was given up as a new job, or restore the original "
-			    "files first",
-			    id, TASK_ID(member), entry->path);
+		if (code == 0 && !*why && is_processed(entry, sent))
+			*why = xasprintf("%s has already changed %s, and --rerun-changed could process that file a "
+					 "second time",
+			    TASK_ID(member), entry->path);
 	manifest_free(&returned);
 	return code;
 }
 
 int
-processed_inputs_check(const json_t *item)
+processed_inputs_find(const json_t *item, char **why)
 {
 	const char *id = get_string_or(item, "id", "");
 	json_auto_t *members = json_array();
@@ -87,8 +88,21 @@ processed_inputs_check(const json_t *item)
 		if (!json_object_get(member, "error"))
 			fetch_announce(member, FETCH_MANIFEST);
 	EACH_ITEM (member, members)
-		if (code == 0)
-			code = check_member(id, member, &sent);
+		if (code == 0 && !*why)
+			code = check_member(member, &sent, why);
 	manifest_free(&sent);
+	return code;
+}
+
+int
+processed_inputs_check(const json_t *item)
+{
+	char *why = NULL;
+	int code = processed_inputs_find(item, &why);
+
+	if (why)
+		code = cli_fail(EXIT_NO, "Changed", TASK_ID(item), true,
+		    "%s: not retried: %s; " PROCESSED_INPUTS_ADVICE, TASK_ID(item), why);
+	free(why);
 	return code;
 }

@@ -55,6 +55,42 @@ find_send_options(const char *old_id, const char *noted_id)
 	return found;
 }
 
+struct file_record *
+retry_load_record(const char *id)
+{
+	const json_t *old = json_object_get(retry.old, id);
+	const struct origin origin = reread_get_origin(old);
+	struct file_record *record = record_load(id);
+
+	if (!old)
+		return record;
+	EACH_LOCAL_OPTION (option) {
+		if (option->reads != READS_FIELD || !options_given(option->name))
+			continue;
+		if (origin_text(origin.local, option->name))
+			record_remove_input(record, origin_text(origin.local, option->name));
+		if (origin_text(origin.corrected, option->name))
+			record_remove_input(record, origin_text(origin.corrected, option->name));
+	}
+	if (local_option_find_given(READS_TREE | READS_COMMANDS))
+		record_remove_sent(record);
+	return record;
+}
+
+/* A new definition has none of the old files, so it never gets the old record, even if its own cannot be written. */
+static void
+inherit_record(const char *old_id, const char *new_id)
+{
+	const struct file_record *added = reread_get_record(old_id);
+	struct file_record *kept = json_object_get(retry.definitions, old_id) ? NULL : retry_load_record(old_id);
+	const bool can_combine = record_is_from_here(kept);
+
+	if (can_combine)
+		record_extend(kept, added);
+	record_save(can_combine || !added ? kept : added, new_id);
+	record_free(kept);
+}
+
 void
 retry_inherit_notes(const char *old_id, const char *new_id)
 {
@@ -62,6 +98,7 @@ retry_inherit_notes(const char *old_id, const char *new_id)
 	const json_t *definition = json_object_get(retry.definitions, old_id);
 	const struct origin origin = reread_get_origin(old);
 
+	inherit_record(old_id, new_id);
 	permit_load_inputs(old_id);
 	const char *noted_id = permit_get_start(old_id).tv_sec ? old_id : get_first_id(old);
 

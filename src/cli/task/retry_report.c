@@ -13,6 +13,7 @@
 #include "cli/common/schedule_view.h"
 #include "cli/common/task_view.h"
 #include "cli/follow/follow.h"
+#include "cli/task/processed_inputs.h"
 #include "cli/task/request.h"
 #include "cli/task/retry_advice.h"
 #include "cli/task/retry_state.h"
@@ -32,7 +33,7 @@ static struct {
 static void
 print_choices(const json_t *item)
 {
-	json_t *words = json_array();
+	json_auto_t *words = json_array();
 	bool is_partial = false;
 	bool has_other_items = false;
 
@@ -44,22 +45,24 @@ print_choices(const json_t *item)
 		has_other_items |= get_bool(stage, "other_items");
 	}
 
-	if (is_partial) {
+	/* After a success, the changed files may be the job's own results. After a failure, they are corrections. */
+	const char *id = get_string_or(item, "id", "");
+	const bool is_changed = json_object_get(item, "changed") != NULL;
+	const bool may_keep = is_changed && !has_other_items;
+	const bool is_done = has_string(json_object_get(retry.old, id), "state", "done");
+
+	/* Unlike --from, --rerun-changed refuses to process those results again. */
+	if (is_partial || (is_changed && is_done)) {
 		json_array_clear(words);
 		add_string(words, "--rerun-changed");
 	}
-
-	/* After a success, the changed files may be the job's own results. After a failure, they are corrections. */
-	const bool is_changed = json_object_get(item, "changed") && !has_other_items;
-	const bool is_done = has_string(json_object_get(retry.old, get_string_or(item, "id", "")), "state", "done");
-
-	if (is_changed && is_done) {
+	if (may_keep && is_done)
 		retry_propose("to keep its old results", json_pack("[s]", "--keep-results"));
-		cli_message(
-		    "if the job itself has changed its input files, running that work again processes them twice");
-	}
-	retry_propose("to run that work again", words);
-	if (is_changed && !is_done)
+	if (get_string(retry.processed, id))
+		cli_message("%s; " PROCESSED_INPUTS_ADVICE, get_string(retry.processed, id));
+	else
+		retry_propose("to run that work again", json_incref(words));
+	if (may_keep && !is_done)
 		retry_propose("to keep its old results", json_pack("[s]", "--keep-results"));
 }
 
@@ -183,7 +186,8 @@ print_warnings(const json_t *item)
 		    TASK_ID(item));
 	if (get_string(item, "removed_workers"))
 		cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));
-	if (get_string(item, "changed_schedule"))
+	if (get_string(item, "changed_schedule") &&
+	    !get_bool(json_object_get(retry.schedules, get_string_or(item, "id", "")), "is_same"))
 		cli_message_once("warning: schedule %s has changed, but the retry has the old command and files; "
 				 "--reread uses the new ones",
 		    get_string(item, "changed_schedule"));

@@ -6,6 +6,7 @@
 
 #include "cli/task/retry_request.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -19,35 +20,9 @@
 #include "cli/task/kept_inputs.h"
 #include "cli/task/missing_inputs.h"
 #include "cli/task/processed_inputs.h"
-#include "cli/task/request.h"
+#include "cli/task/retry_advice.h"
 #include "cli/task/retry_state.h"
-
-/* Returns a new array with the items of a dry run of the request. */
-static json_t *
-preview(json_t *request, bool no_dependents)
-{
-	json_t *copy = json_copy(request);
-	json_t *reply;
-
-	put_bool(copy, "dry_run", true);
-	if (no_dependents)
-		put_bool(copy, "no_deps", true);
-	/* The real call reports an incomplete selection, after it has retried the rest. */
-	if (cli_try("task.retry", copy, NULL, NULL, &reply) != ZKQ_OK && !request_has_error(reply, "Incomplete"))
-		cli_exit(cli_report(reply));
-	return json_incref(json_object_get(reply, "items"));
-}
-
-static bool
-sends_files(const json_t *item)
-{
-	const json_t *job = json_object_get(item, "job");
-
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		if (sends_files(stage))
-			return true;
-	return files_are_sent(job ? json_object_get(job, "shared") : json_object_get(item, "task"));
-}
+#include "cli/task/retry_stored.h"
 
 /* Returns the name of an option that changes the script, the sent files or the members, or NULL. */
 static const char *
@@ -73,7 +48,7 @@ check_without_origin(const json_t *old, size_t count)
 		refuse_correction(old,
 		    "its files were not recorded, because its command line is not UTF-8; submit it again");
 
-	const bool needs_old_paths = sends_files(old) && !find_file_option();
+	const bool needs_old_paths = retry_sends_files(old) && !find_file_option();
 
 	if (options_given("each") || needs_old_paths || has_string(old, "state", "done"))
 		refuse_correction(old,
@@ -83,7 +58,7 @@ check_without_origin(const json_t *old, size_t count)
 		refuse_correction(old, "it has no recorded files to correct; retry it separately");
 	if (options_given("script") && json_array_size(json_object_get(task, "argv")) > 1)
 		refuse_correction(old, "the script would lose the old arguments; submit a new task");
-	if (find_file_option() && sends_files(old))
+	if (find_file_option() && retry_sends_files(old))
 		cli_message(
 		    "warning: %s has not recorded where its files came from, so the given ones replace them all",
 		    TASK_ID(old));
@@ -93,15 +68,6 @@ static const json_t *
 get_corrections(const json_t *old)
 {
 	return json_object_get(json_object_get(old, "lineage"), "corrections");
-}
-
-static bool
-has_given_up_members(const json_t *old)
-{
-	EACH_ITEM (record, json_object_get(json_object_get(old, "lineage"), "kept"))
-		if (json_object_get(record, "given_up"))
-			return true;
-	return false;
 }
 
 static bool
@@ -123,6 +89,18 @@ needs_new_definition(const json_t *old)
 	return local_option_find_given(READS_FIELD) && reread_is_possible(old);
 }
 
+static void
+add_definition(json_t *request, const json_t *old, size_t count)
+{
+	if (retry_allows_missing(old))
+		files_allow_missing();
+
+	json_auto_t *hidden = reread_add_definition(request, old, retry.own, &retry.forget);
+
+	if (json_object_size(hidden) > 0)
+		retry_refuse_hidden_edits(old, hidden, count == 1);
+}
+
 /* Decides where the definition of one selected task comes from. count is the number of these tasks. */
 static void
 add_correction(json_t *request, const json_t *old, size_t count)
@@ -140,8 +118,11 @@ add_correction(json_t *request, const json_t *old, size_t count)
 		refuse_correction(old,
 		    "--here cannot replace the variables of an earlier retry; pass single ones "
 		    "with -e NAME, or submit a new task with --here");
+	if (retry.forget.count && (schedule || !local))
+		refuse_correction(old,
+		    "--forget needs a recorded script or pipeline; give the option again with the value that you want");
 	if (!needs_new_definition(old)) {
-		retry.old_files |= sends_files(old) || origin_has_paths(local) || reread_has_input(old);
+		retry.old_files |= retry_sends_files(old) || origin_has_paths(local) || reread_has_input(old);
 		return;
 	}
 
@@ -152,9 +133,7 @@ add_correction(json_t *request, const json_t *old, size_t count)
 		    schedule);
 		put_bool(request, "reread", true);
 	} else if (local || options_given("file")) {
-		if (retry.skip.count || has_given_up_members(old))
-			files_allow_missing();
-		reread_add_definition(request, old, retry.own);
+		add_definition(request, old, count);
 	} else {
 		check_without_origin(old, count);
 	}
@@ -164,20 +143,23 @@ add_correction(json_t *request, const json_t *old, size_t count)
 static void
 add_corrections(json_t *request)
 {
-	json_auto_t *items = preview(request, true);
+	json_auto_t *items = retry_preview(request, true);
 	json_auto_t *selected = json_array();
 	json_auto_t *others = json_array(); /* the selected tasks that get no new definition */
 
 	EACH_ITEM (item, items)
 		if (get_string(item, "queue") && !get_string(item, "stored_job"))
 			json_array_append(selected, item);
+	EACH_ITEM (old, selected)
+		json_object_set(retry.old, get_string(old, "id"), old);
+	if (!retry.reread && !retry.as_submitted)
+		retry_compare_schedules(request);
 
 	EACH_ITEM (old, selected) {
 		job_options_check_mutex(json_object_get(old, "lineage"));
 		add_correction(request, old, json_array_size(selected));
 		if (!json_object_get(json_object_get(request, "definitions"), get_string_or(old, "id", "")))
 			json_array_append(others, old);
-		json_object_set(retry.old, get_string(old, "id"), old);
 		retry.returns |= declared_has_patterns(old);
 	}
 	retry.definitions = json_incref(json_object_get(request, "definitions"));
@@ -210,12 +192,13 @@ ask_about_changes(json_t *request, const json_t *item)
 		    get_count(stage, "members"), plural(get_count(stage, "members")),
 		    get_bool(stage, "items") ? "other items or files" : "another definition or other files");
 	}
-	if (may_keep && cli_confirm("Keep the old results, and continue without repeating that work?"))
-		put_bool(request, "keep_results", true);
-	else if (cli_confirm("Run that work again, and all that depends on it?"))
-		put_bool(request, "rerun_changed", true);
-	else
+
+	const bool keeps = may_keep && cli_confirm("Keep the old results, and continue without repeating that work?");
+
+	if (!keeps && !cli_confirm("Run that work again, and all that depends on it?"))
 		cli_exit(cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was submitted"));
+	put_bool(request, "keep_results", keeps);
+	put_bool(request, "rerun_changed", !keeps);
 }
 
 /* After --max-fails or a cancellation, the name of a stage also covers members that might well succeed. */
@@ -260,54 +243,97 @@ advance_to_failed_retry(json_t *id)
 	}
 }
 
-/* Returns whether an item of a dry run would run the given-up members of a job that has succeeded. */
 static bool
-completes_success(const json_t *request, const json_t *item)
+has_succeeded(const json_t *item)
 {
-	const json_t *old = json_object_get(retry.old, get_string_or(item, "id", ""));
+	return has_string(json_object_get(retry.old, get_string_or(item, "id", "")), "state", "done");
+}
 
-	return get_bool(request, "rerun_changed") && !json_object_get(item, "error") &&
-	    has_string(old, "state", "done") && has_given_up_members(old);
+/* After a success, the changed files may be the job's own results, and --rerun-changed must then not be proposed. */
+static void
+find_processed_inputs(json_t *request, const json_t *items)
+{
+	json_auto_t *repeating = json_copy(request);
+	bool is_needed = false;
+
+	EACH_ITEM (item, items)
+		is_needed |= has_succeeded(item) && json_object_get(item, "changed");
+	if (!is_needed)
+		return;
+	put_bool(repeating, "keep_results", false);
+	put_bool(repeating, "rerun_changed", true);
+
+	json_auto_t *repeated = retry_preview(repeating, false);
+
+	EACH_ITEM (item, repeated) {
+		char *why = NULL;
+
+		if (has_succeeded(item) && !json_object_get(item, "error"))
+			cli_exit_on_error(processed_inputs_find(item, &why));
+		if (why)
+			put_format(retry.processed, get_string(item, "id"), "%s", why);
+		free(why);
+	}
+}
+
+/* Returns the items of a dry run of the request, after the answers of the user have completed it. */
+static json_t *
+preview_and_ask(json_t *request, bool may_ask)
+{
+	json_t *items = retry_preview(request, false);
+
+	find_processed_inputs(request, items);
+	if (!may_ask)
+		return items;
+
+	const json_t *changed = find_changed(items);
+
+	if (changed) {
+		ask_about_changes(request, changed);
+		json_decref(items);
+		items = retry_preview(request, false);
+	}
+	return items;
+}
+
+/* Checks an item of that dry run, and keeps it for the notes and for following. */
+static void
+check_new_definition(const json_t *request, json_t *item)
+{
+	cli_exit_on_error(missing_inputs_check(item));
+	if (retry.definitions || get_bool(request, "reread"))
+		cli_exit_on_error(kept_inputs_check(item));
+	if (get_bool(request, "rerun_changed") && has_succeeded(item) && !json_object_get(item, "error"))
+		cli_exit_on_error(processed_inputs_check(item));
+	json_object_set(retry.preview, get_string(item, "id"), item);
 }
 
 int
 retry_complete_request(json_t *request)
 {
+	retry.ids = json_incref(json_object_get(request, "ids"));
 	if (retry.reread && !retry.again)
-		EACH_ITEM (id, json_object_get(request, "ids"))
+		EACH_ITEM (id, retry.ids)
 			advance_to_failed_retry(id);
 	add_corrections(request);
 
-	const bool has_new_files = retry.definitions || get_bool(request, "reread");
-	const bool is_corrected = has_new_files || json_object_get(request, "changes");
+	const bool is_corrected =
+	    retry.definitions || get_bool(request, "reread") || json_object_get(request, "changes");
 	const bool is_interactive = !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 	const bool may_ask = (is_corrected || retry.skip.count) && !retry.dry_run && is_interactive;
+	json_auto_t *items = preview_and_ask(request, may_ask);
+
+	if (!retry.as_submitted)
+		cli_exit_on_error(retry_check_stored(items));
+	if (may_ask)
+		ask_about_given_up(items);
 
 	/* The note of the retry needs the exclusions of the schedule's present definition. */
 	const bool needs_schedule = retry.returns && get_bool(request, "reread");
 	const bool lacks_files = json_object_size(files_get_missing()) > 0;
 
-	if (!may_ask && !retry.follow && !retry.keep_results && !retry.rerun_changed && !needs_schedule && !lacks_files)
-		return EXIT_OK;
-
-	json_auto_t *items = preview(request, false);
-	const json_t *changed = find_changed(items);
-
-	if (may_ask && changed) {
-		ask_about_changes(request, changed);
-		json_decref(items);
-		items = preview(request, false);
-	}
-	if (may_ask)
-		ask_about_given_up(items);
-
-	EACH_ITEM (item, items) {
-		cli_exit_on_error(missing_inputs_check(item));
-		if (has_new_files)
-			cli_exit_on_error(kept_inputs_check(item));
-		if (completes_success(request, item))
-			cli_exit_on_error(processed_inputs_check(item));
-		json_object_set(retry.preview, get_string(item, "id"), item);
-	}
+	if (may_ask || retry.follow || retry.keep_results || retry.rerun_changed || needs_schedule || lacks_files)
+		EACH_ITEM (item, items)
+			check_new_definition(request, item);
 	return EXIT_OK;
 }

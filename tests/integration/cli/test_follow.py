@@ -111,7 +111,7 @@ class Following(unittest.TestCase):
             failed = self.submit_failing(client, broken, *options)
             client.zkq("cron", "set", name, "--at=@yearly", *options)
             client.write("sent", "edited")
-            for words in ["retry", "-f", failed], ["cron", "run", "-f", name]:
+            for words in ["retry", "-f", "--as-submitted", failed], ["cron", "run", "-f", name]:
                 client.write("new", "old")
                 self.assertNotIn("not downloaded", client.zkq(*words).stderr)
                 self.assertEqual((client.read("sent"), client.read("new")), ("edited", "new\n"), words)

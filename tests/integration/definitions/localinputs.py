@@ -4,6 +4,9 @@
 A case submits work or sets a schedule, and then corrects it several times, with edits in between. Each execution writes
 what it has seen to a ledger. The reference is a model: the options of all command lines, applied to the present files.
 A second directory has files of the same names, whose contents no task may ever see.
+
+A retry must not ignore an edit of a file that was read from its directory, or of a variable that an earlier retry has
+set. The case continues with one of the commands that the refusal proposes.
 """
 import collections
 import contextlib
@@ -91,6 +94,9 @@ class Comparison:
         self.has_origin = case["command"] != "plain" or bool(case["options"].keys() - {"env"})
         self.recorded = {}  # the paths at the last time that all files were read
         self.added = set()  # the options whose files a retry has added since then
+        self.known, self.known_place = set(), None  # the keys of the files whose edits a retry in that place notices
+        self.is_corrected = False  # a retry has set A with --env
+        self.accepted = None  # the place, the flags and the --reread of the latest accepted command
         if case["command"] != "plain":
             self.paths["script"] = "job.sh", "plain"
 
@@ -116,8 +122,10 @@ class Comparison:
                 self.paths[key], self.contents[key] = (name, spelling), self.label(name)
         if "env-file" in options:
             self.variables.pop("A", None)
+            self.is_corrected = False
         if "env" in options:
             self.variables[options["env"][0]] = self.environment()["A"]
+            self.is_corrected |= options["env"][0] == "A" and self.number > 0 and not self.schedule
         if "here" in options:
             self.inherited = self.environment()
         if "stdin" in options and self.number and not self.schedule:
@@ -131,6 +139,28 @@ class Comparison:
             self.recorded.update({key: value for key, value in self.paths.items() if key not in self.added})
         else:
             self.added |= options.keys() & FILES.keys()
+
+    def update_known(self, options, rereads, place):
+        """Call this after apply()."""
+        files = {key for key, (_, spelling) in self.paths.items() if spelling != "pipe"}
+        if rereads and self.has_origin:
+            self.known, self.known_place = files, place
+        elif files & options.keys() and place != self.known_place:
+            self.known, self.known_place = files & options.keys(), place
+        else:
+            self.known = (self.known | options.keys()) & files
+
+    def list_edited(self, options, place):
+        """Returns the names of the files whose edits a retry without --reread would ignore."""
+        keys = self.known - options.keys() if place == self.known_place else []
+        return {self.paths[key][0] for key in keys if self.contents[key] != self.label(self.paths[key][0])}
+
+    def hides_edit(self, options):
+        """Whether a retry that reads the variables again would override a new value of A."""
+        name, spelling = self.paths.get("env-file", (None, "pipe"))
+        is_given = "env-file" in options or options.get("env") == ("A", None)
+        is_edited = spelling != "pipe" and self.contents["env-file"] != self.label(name)
+        return self.has_origin and self.is_corrected and is_edited and not is_given
 
     def must_reread(self, options, place):
         """Only --stdin and --env-file may leave the other files as they were, and only if those cannot be read."""
@@ -191,7 +221,14 @@ class Comparison:
         done = self.zkq([*command, *flags], options, operands, place)
         if done.returncode == 0:
             self.has_moved |= place == "other" and bool(options.keys() & FILES.keys())
+            self.accepted = place, flags, rereads
             return done
+        if "--as-submitted" in done.stderr:
+            return self.answer_edited(done.stderr, options, rereads, place)
+        if "--forget=env.A" in done.stderr and self.hides_edit(options):
+            self.trial.refused("an earlier correction would hide an edit; chose one of the values")
+            choice = re.findall(r": zkq retry (\S+)", done.stderr)[self.number % 2]
+            return self.correct(options, rereads, place, [*flags, choice])
         if not rereads and not options.keys() - {"env"}:
             raise Wrong("a command that reads nothing was refused")
         stored = {key: value for key, value in self.paths.items() if key not in options}
@@ -200,9 +237,13 @@ class Comparison:
             self.trial.refused("stored paths in another directory; repeated in that of the submission")
             return self.correct(options, rereads, "own", flags)
         is_outside = any(spelling == "outside" and "../" + name in done.stderr for name, spelling in stored.values())
-        if "--trust-file" in done.stderr and not flags and (self.has_moved if is_foreign else is_outside):
+        if (
+            "--trust-file" in done.stderr
+            and "--trust-file" not in flags
+            and (self.has_moved if is_foreign else is_outside)
+        ):
             self.trial.refused("a path is outside, or was given elsewhere; continued with --trust-file")
-            return self.correct(options, rereads, place, ["--trust-file"])
+            return self.correct(options, rereads, place, [*flags, "--trust-file"])
         proposed = shlex.split(done.stderr.partition(" add: ")[2])
         again = {
             key: value for key, value in stored.items() if key in self.added and self.as_word(key, *value) in proposed
@@ -212,6 +253,32 @@ class Comparison:
         self.trial.refused("a file was added to a stored definition; named it again")
         options.update(again)
         return self.correct(options, rereads, "own", flags)
+
+    def answer_edited(self, message, options, rereads, place):
+        """Checks the refusal of a retry whose files have been edited, and runs one of its proposals."""
+        named = re.search(r"changed or removed (.*) since", message)[1].split(", ")
+        if rereads or {re.search(r"\w+\.\w+", path.rpartition("/")[2])[0] for path in named} != self.list_edited(
+            options, place
+        ):
+            raise Wrong("a refusal does not name exactly the edited files", message)
+        self.trial.refused("a stored file has changed; continued as proposed")
+        proposals = re.findall(r": zkq retry (.*)", message)
+        if len(proposals) != 2 and not self.has_moved:
+            raise Wrong("a refusal does not propose a command for each choice", message)
+        words = shlex.split(proposals[self.number % len(proposals)])
+        options.update(
+            {
+                key: value
+                for key, value in self.paths.items()
+                if key in self.added and self.as_word(key, *value) in words
+            }
+        )
+        flags = [word for word in words if word in ("--as-submitted", "--trust-file")]
+        refusals = len(self.trial.refusals)
+        done = self.correct(options, "--reread" in words, place, flags)
+        if any("hide an edit" not in reason for reason in self.trial.refusals[refusals:]):
+            raise Wrong("a proposed command was refused", message)
+        return done
 
     def check(self, task_id):
         self.id = (
@@ -232,6 +299,7 @@ class Comparison:
         options, rereads, place = dict(step["options"]), step["rereads"], step["place"]
         if place == "http" and not self.schedule:
             reply = self.api.http(self.trial, "POST", "/tasks/%s/retry" % self.id, {})
+            self.known, self.known_place = set(), None
             self.check(reply.get("items", [reply])[0]["retried_as"])
             return
         # A relative path on the command line would mean a file of the other directory.
@@ -244,13 +312,22 @@ class Comparison:
                 for option, (name, spelling) in options.items()
             }
         done = self.correct(options, rereads, place)
+        place, flags, rereads = self.accepted
         says_old = "as they were submitted" in done.stderr
         if self.schedule:
             rereads = rereads or bool(options.keys() & FILES.keys())
         elif options.keys() - {"env"}:
             # Where zkq has the choice, all other files are new, or else all are old and it says so.
             rereads = rereads or self.must_reread(options, place) or not says_old
+        if not rereads and "--as-submitted" not in flags and not self.schedule and self.list_edited(options, place):
+            raise Wrong("a plain retry ignores a change")
+        if rereads and self.hides_edit(options) and not set(flags) - {"--trust-file"}:
+            raise Wrong("an earlier correction hides an edit")
+        if "--forget=env.A" in flags:
+            del self.variables["A"]
+            self.is_corrected = False
         self.apply(options, rereads)
+        self.update_known(options, rereads, place)
         self.check(done.stdout.strip())
         if self.paths and not (rereads or says_old or self.schedule):
             raise Wrong("a plain retry does not say that it uses the old files")
@@ -270,6 +347,7 @@ class Comparison:
         if done.returncode != 0:
             raise Wrong("the submission was refused")
         self.apply(self.case["options"], rereads=True)
+        self.update_known({}, True, "own")
         self.check(done.stdout.strip())
         for self.number, step in enumerate(self.case["steps"], 1):
             self.versions.update(step["edits"])

@@ -110,7 +110,7 @@ class Apply(unittest.TestCase):
         client.zkq("submit", "--wait", "ci/p.yaml", code=1)
         pathlib.Path(fixed).touch()
         client.write("ci/.config", "edited")
-        advice = client.zkq("retry", "--wait", "last").stderr.rpartition(": zkq ")[2].split()
+        advice = client.zkq("retry", "--wait", "--as-submitted", "last").stderr.rpartition(": zkq ")[2].split()
         self.assertEqual(advice, ["get", "--apply", "last"])
         self.assertIn("1 input file: ci/.config", client.zkq(*advice).stderr)
 
@@ -188,16 +188,16 @@ class Apply(unittest.TestCase):
         self.apply(client, {"in/1.done": "in/1", "in/2.done": "in/2", "in/local": "in/local"})
 
     def test_edit_before_a_retry_is_named_unless_it_was_sent(self):
-        for options, result in ([], "source"), (["--reread"], "edited"):
+        for option, result in ("--as-submitted", "source"), ("--reread", "edited"):
             client = self.new_client("source")
             fixed = client.directory + ".fixed"
             stages = "stages:\n  b: {send: source, return: out, shell: 'test -e %s; cp source out'}\n" % fixed
             # With --reread, the retry keeps the result of a second stage, which does not depend on the edit.
-            client.write("p.yaml", stages + ("  a: {shell: touch a, return: a}\n" if options else ""))
+            client.write("p.yaml", stages + ("  a: {shell: touch a, return: a}\n" if option == "--reread" else ""))
             client.zkq("submit", "--wait", "p.yaml", code=1)
             client.write("source", "edited")
             pathlib.Path(fixed).touch()
-            client.zkq("retry", "--wait", *options, "last")
+            client.zkq("retry", "--wait", option, "last")
             warned = "lacks your later changes" in client.zkq("get", "--apply", "last").stderr
             self.assertEqual((client.read("out"), warned), (result, result == "source"))
 

@@ -259,6 +259,16 @@ class Story:
         """Like start(). There is nothing to retry if the broken stage is skipped because there is nothing to do."""
         return self.start(self.tasks) and self.zkq("wait", "last").returncode != 0
 
+    def keep_stored(self, first):
+        """Returns the options for a retry with the stored files, which must be refused if the user has changed one."""
+        sent = contract.select(first, [path for task in self.tasks for path in task.send])
+        changed = sorted(path for path, text in sent.items() if self.model.files.get(path) != text)
+        ended = self.zkq("retry", "--dry-run", "last")
+        named = ended.stderr.partition("you have changed or removed ")[2].partition(" since")[0]
+        if named != ", ".join(changed):
+            raise Wrong("a retry is not refused for exactly the changed files", named, changed)
+        return ["--as-submitted"] * bool(changed)
+
     def play_retry(self):
         mode, first = self.case["mode"], dict(self.model.files)
         broken = self.trial.directory / self.tasks[self.case["broken"] % len(self.tasks)].name
@@ -269,6 +279,8 @@ class Story:
         self.edit()
         # A single task has no results to keep, and a plain command has no files to read again.
         options = RETRIES[mode] if len(self.tasks) > 1 else RETRIES[mode][: len(self.tasks[0].send)]
+        if "--reread" not in options:
+            options = options + self.keep_stored(first)
         self.follow(
             ["retry", "--follow", *options, "last"],
             self.tasks,
@@ -286,7 +298,7 @@ class Story:
         for task in self.tasks:
             names += [task.name] * bool(set(task.receive) & set(names) and not task.is_optional)
         self.edit()
-        options = ["--skip=" + name for name in names]
+        options = ["--skip=" + name for name in names] + self.keep_stored(first)
         self.follow(["retry", "--follow", *options, "last"], self.tasks, given_up=names, stored=first)
 
     def play_receive(self):

@@ -583,7 +583,7 @@ class WriteBack(unittest.TestCase):
         pathlib.Path(fixed).touch()
         os.remove(client.path("p.yaml"))
         shutil.rmtree(client.path("out"))
-        client.zkq("retry", "-f", "last")
+        client.zkq("retry", "-f", "--as-submitted", "last")
         other.zkq("get", "last")
         wanted = {"total": "1\n2\n", "out/side": "side\n"}
         self.assertEqual((read_files(client.directory), read_files(other.directory)), (wanted, wanted))
@@ -706,7 +706,7 @@ stages:
         self.assertEqual((client.read("kept"), client.read("DIR/kept")), ("kept", "keptmore\n"))
 
     def test_removed_output_that_is_not_restored_is_named(self):
-        for pattern, options in (".", []), ("out", ["--reread", "--keep-results"]):
+        for pattern, options in (".", ["--as-submitted"]), ("out", ["--reread", "--keep-results"]):
             client = self.new_client("out/1", "source")
             fixed = client.directory + ".fixed"
             client.zkq(
@@ -745,7 +745,7 @@ stages:
                 client.zkq("retry", "--wait", "--skip=own", "last", code=1)
             pathlib.Path(fixed).touch()
             shutil.rmtree(client.path("out"))
-            done = client.zkq("retry", "-qf", "last", code=125)
+            done = client.zkq("retry", "-qf", "--as-submitted", "last", code=125)
             self.assertIn(" not restored: out/a/old, out/kept;", done.stderr)
             self.assertEqual(read_files(client.path("out")), {"sub/new": "written"})
             self.assertFalse(os.path.exists(client.path("out/a")))
@@ -800,7 +800,7 @@ stages:
 
         pathlib.Path(fixed).touch()
         shutil.rmtree(client.path("out"))
-        done = client.zkq("retry", "--follow", "last", code=125)
+        done = client.zkq("retry", "--follow", "--as-submitted", "last", code=125)
         self.assertIn("out/1 was changed both here and by the task", done.stderr)
         self.assertEqual(read_files(client.path("out")), {"2": "new\n"})
 
@@ -823,7 +823,7 @@ stages:
                     client.write("out/edited", "mine")
                 wanted = read_files(client.directory)
                 options = ["--env=X=1", "--keep-results"] * (refusal == "correction")
-                options += ["--trust-file"] * (not is_owner)
+                options += ["--as-submitted" if is_owner else "--trust-file"]
                 done = client.zkq("retry", "--follow", *options, job, code=125)
                 self.assertIn("was changed both here and by the task", done.stderr)
                 self.assertEqual(read_files(client.directory), wanted)
@@ -843,7 +843,7 @@ stages:
                 os.unlink(client.path("out/removed"))
 
                 order = jobs if is_first else reversed(jobs)
-                done = client.zkq("retry", "--follow", "--env=X=1", "--keep-results", *order, code=125)
+                done = client.zkq("retry", "-f", "--as-submitted", "--env=X=1", "--keep-results", *order, code=125)
                 self.assertIn(jobs[0] + "[1]: out/removed was changed both here and by the task", done.stderr)
                 if action == "true":
                     self.assertEqual(read_files(client.directory), {})
@@ -853,7 +853,8 @@ stages:
         script = "touch made{}; test {} = 1"
         job = client.zkq("submit", "-w", "--array=1-2", "--send=in", "--return=.", "--shell", script, code=1)
         os.unlink(client.path("in"))
-        self.assertNotIn("not restored", client.zkq("retry", "--follow", job.stdout.strip(), code=1).stderr)
+        done = client.zkq("retry", "--follow", "--as-submitted", job.stdout.strip(), code=1)
+        self.assertNotIn("not restored", done.stderr)
         self.assertEqual(read_files(client.directory), {"made1": ""})
 
     def test_get_spares_the_input_of_a_failed_job(self):
@@ -1014,7 +1015,7 @@ stages:
         client = self.new_client("out/a", "source")
         client.zkq("run", "--send=.", "--return=out", "--shell", "test $OK; touch out/b", code=1)
         os.unlink(client.path("out/a"))
-        advice = client.zkq("retry", "--follow", "-eOK=1", "last", code=125).stderr
+        advice = client.zkq("retry", "--follow", "--as-submitted", "-eOK=1", "last", code=125).stderr
         self.assertEqual(read_files(client.path("out")), {"b": ""})
         client.zkq(*re.search("'zkq (get .*)'", advice)[1].split())
         self.assertEqual(client.read("out/a"), "out/a")
