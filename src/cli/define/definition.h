@@ -28,7 +28,7 @@ struct definition {
 	json_t *changes;        /* those of the command line alone, without the contents of files */
 	json_t *variables;      /* of --env-file, or NULL */
 	json_t *merged;         /* the task with the options, or what all tasks of the job have in common */
-	json_t *origin;         /* {"fields", "local"} to make the definition again; NULL if a path is not UTF-8 */
+	json_t *origin;         /* the members of struct origin, to make it again; NULL if a path is not UTF-8 */
 	char *script;           /* the path of the script of a single task or array, or NULL */
 	bool uses_stored_paths; /* "stored" has chosen local files */
 	bool has_piped_stdin;   /* pass_stdin has taken effect */

@@ -15,7 +15,8 @@
 #include "cli/trust/declared.h"
 #include "zkq_private.h"
 
-#define COMMAND "shell" /* the setting for all ways to give the command */
+#define COMMAND "shell"     /* the setting for all ways to give the command */
+#define ENV_FILE "env-file" /* among the hashes: the table of the variables from that file */
 
 /* ---- tables of settings ---- */
 
@@ -74,27 +75,46 @@ add_file_layers(json_t *table, const struct stack *stack)
 }
 
 static json_t *
-list_file_settings(const struct definition *definition)
+list_layer_settings(const struct definition *definition)
 {
-	json_auto_t *variables = json_pack("{sO*}", "env", definition->variables);
 	json_t *table = json_object();
 
 	add_file_layers(table, &definition->stack);
 	for (size_t i = 0; i < definition->stage_count; i++)
 		add_file_layers(table, &definition->stages[i]);
+	return table;
+}
+
+/* Adds the variables of --env-file, and returns table. */
+static json_t *
+add_variables(json_t *table, const struct definition *definition)
+{
+	json_auto_t *variables = json_pack("{sO*}", "env", definition->variables);
+
 	return add_settings(table, variables);
+}
+
+/* Replaces each array of a table by its hash, and returns the table. */
+static json_t *
+hash_table(json_t *table)
+{
+	char hash[DECLARED_HASH_SIZE];
+	const char *setting;
+	json_t *values;
+
+	json_object_foreach (table, setting, values)
+		put_format(table, setting, "%.8s", declared_hash(values, hash));
+	return table;
 }
 
 json_t *
 overrides_hash_settings(const struct definition *definition)
 {
-	json_t *table = list_file_settings(definition), *values;
-	char hash[DECLARED_HASH_SIZE];
-	const char *setting;
+	json_t *hashes = hash_table(list_layer_settings(definition));
 
-	json_object_foreach (table, setting, values)
-		put_format(table, setting, "%.8s", declared_hash(values, hash));
-	return table;
+	if (definition->variables)
+		put_value(hashes, ENV_FILE, hash_table(add_variables(json_object(), definition)));
+	return hashes;
 }
 
 /* ---- hidden edits ---- */
@@ -125,12 +145,28 @@ find_other_value(const json_t *values, const json_t *correction)
 	return values ? NULL : json_null();
 }
 
+static bool
+has_same_hash(const json_t *one, const json_t *other, const char *setting)
+{
+	return strcmp(get_string_or(one, setting, ""), get_string_or(other, setting, "")) == 0;
+}
+
+/* A file that the command line names in place of another has not been edited. */
+static bool
+is_edited(const json_t *recorded, const json_t *hashes, const char *setting)
+{
+	if (!has_same_hash(recorded, hashes, setting))
+		return true;
+	return !options_given(ENV_FILE) &&
+	    !has_same_hash(json_object_get(recorded, ENV_FILE), json_object_get(hashes, ENV_FILE), setting);
+}
+
 json_t *
 overrides_find_hidden(const struct definition *definition, const json_t *recorded, json_t *corrections)
 {
 	json_auto_t *overriding = list_overriding(definition, corrections);
 	json_auto_t *hashes = overrides_hash_settings(definition);
-	json_auto_t *present = list_file_settings(definition);
+	json_auto_t *present = add_variables(list_layer_settings(definition), definition);
 	json_t *hidden = json_object(), *values;
 	const char *setting;
 
@@ -138,8 +174,7 @@ overrides_find_hidden(const struct definition *definition, const json_t *recorde
 		json_t *correction = json_array_get(values, 0);
 		json_t *other = find_other_value(json_object_get(present, setting), correction);
 
-		if (recorded && other && !has_string(hashes, setting, get_string_or(recorded, setting, "")) &&
-		    (get_string(hashes, setting) || get_string(recorded, setting)))
+		if (recorded && other && is_edited(recorded, hashes, setting))
 			put_value(hidden, setting, json_pack("{sO sO}", "retry", correction, "file", other));
 	}
 	return hidden;

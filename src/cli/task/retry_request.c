@@ -17,6 +17,7 @@
 #include "cli/define/reread.h"
 #include "cli/define/task_options.h"
 #include "cli/files/files.h"
+#include "cli/task/dropped_inputs.h"
 #include "cli/task/kept_inputs.h"
 #include "cli/task/missing_inputs.h"
 #include "cli/task/processed_inputs.h"
@@ -58,10 +59,6 @@ check_without_origin(const json_t *old, size_t count)
 		refuse_correction(old, "it has no recorded files to correct; retry it separately");
 	if (options_given("script") && json_array_size(json_object_get(task, "argv")) > 1)
 		refuse_correction(old, "the script would lose the old arguments; submit a new task");
-	if (find_file_option() && retry_sends_files(old))
-		cli_message(
-		    "warning: %s has not recorded where its files came from, so the given ones replace them all",
-		    TASK_ID(old));
 }
 
 static const json_t *
@@ -167,6 +164,9 @@ add_corrections(json_t *request)
 	const bool are_all_new = retry.definitions && json_array_size(others) == 0;
 	if (task_options_used() && !are_all_new)
 		reread_add_changes(request, others, retry.own);
+	EACH_ITEM (old, others)
+		if (find_file_option() && retry_sends_files(old))
+			cli_exit_on_error(dropped_inputs_check(old, json_object_get(request, "changes")));
 }
 
 /* Returns the first item whose correction changes successful members, or NULL. */

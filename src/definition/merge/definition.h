@@ -27,7 +27,7 @@ json_t *definition_merge(const json_t *below, const json_t *above, int flags);
 /*
  * Returns new options in which later ones correct earlier ones. Either may be NULL. "inherited_env" and "override_env"
  * each hold all variables of one source, so they are replaced as a whole. Between "env" and "override_env", the later
- * value of a variable counts.
+ * value of a variable counts, but "env" stays beneath, so that it applies again when "override_env" is replaced.
  */
 json_t *definition_correct_options(const json_t *earlier, const json_t *later);
 /*

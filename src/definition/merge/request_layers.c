@@ -50,7 +50,6 @@ definition_correct_options(const json_t *earlier, const json_t *later)
 		json_object_del(kept, "inherited_env");
 	if (json_object_get(later, "override_env"))
 		json_object_del(kept, "override_env");
-	remove_variables(kept, "env", json_object_get(later, "override_env"));
 	remove_variables(kept, "override_env", json_object_get(later, "env"));
 	return definition_merge(kept, later, ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
 }

@@ -96,6 +96,49 @@ class RetryEdits(unittest.TestCase):
     def test_tasks(self):
         self.run_cases(self.several_tasks, self.skipped_tasks, self.schedules, self.own_results)
 
+    def test_second_correction(self):
+        self.run_cases(self.second_send, self.second_file_of_a_schedule, self.edited_file_of_variables)
+
+    def second_send(self, user):
+        for name in "abc":
+            user.write(name, name)
+        user.sh("zkq run -- cat a b c", 1)
+        user.sh("zkq retry -f --send a last", 1)
+        self.assertIn("it would lose a, because", user.sh("zkq retry --send b last", 1).stderr)
+        user.sh("zkq retry -f --send a --send b last", 1)
+        self.assertIn("it would lose a and 1 more file,", user.sh("zkq retry --send c last", 1).stderr)
+        self.assertEqual(user.sh("zkq retry -f --send . last").stdout, "abc")
+
+        user.sh("zkq run -- false", 1)
+        for name, code in ("old.sh", 3), ("new.sh", 0):
+            user.write(name, "#!/bin/sh\nexit %d\n" % code)
+            user.sh("zkq retry -f --script %s last" % name, code)
+
+    def second_file_of_a_schedule(self, user):
+        user.write("one.env", "A=one\n")
+        user.write("two.env", "B=two\n")
+        user.sh("zkq cron set levels --at=never -e A=named --shell 'echo ${A-unset}'")
+        for options, value in (
+            ("--env-file one.env", "one"),
+            ("--send two.env", "one"),
+            ("--env-file two.env", "named"),
+            ("--env-file one.env", "one"),
+            ("-e A=later", "later"),
+            ("--send one.env", "later"),
+        ):
+            user.sh("zkq cron set levels " + options)
+            self.assertEqual(user.sh("zkq cron run -f levels").stdout, value + "\n", options)
+            self.assertIn(" A: %s\n" % value, user.sh("zkq cron export --force s.yaml && cat s.yaml").stdout)
+
+    def edited_file_of_variables(self, user):
+        user.write("job.sh", "#!/bin/sh\necho ${A-unset}; false\n")
+        user.write("job.env", "A=file\n")
+        user.sh("zkq run -e A=named ./job.sh", 1)
+        self.assertEqual(user.sh("zkq retry -f --env-file job.env last", 1).stdout, "file\n")
+        self.assertEqual(user.sh("zkq retry -f --reread last", 1).stdout, "file\n")
+        user.write("job.env", "B=file\n")
+        self.assertEqual(user.sh("zkq retry -f --reread last", 1).stdout, "named\n")
+
     def test_corrections(self):
         self.run_cases(self.hidden_variables, self.hidden_settings, self.hidden_commands, self.unknown_edits)
 
