@@ -190,6 +190,8 @@ class Round:
                             "send": self.send,
                             "command": ["./work.sh", "{}"],
                             "return": self.case["passed"],
+                            # The last stage leaves out some changes on purpose, unless it returns everything.
+                            **({} if self.patterns == ["."] else {"write-back": False}),
                         },
                         "report": {
                             "receive": "work",

@@ -356,6 +356,8 @@ class Step:
         stages = {"s%d" % number: {"command": ["sh", script % number]} for number in range(1, len(self.commands) + 1)}
         for earlier, later in itertools.pairwise(stages):
             stages[earlier]["return"], stages[later]["receive"] = ".", earlier
+            if self.patterns != (".",):  # the last stage leaves out some changes on purpose
+                stages[earlier]["write-back"] = False
         (self.directory / "p.yaml").write_text("---\n" + json.dumps({"stages": stages}))
         return options + ["--file=" + script % "p.yaml"]
 
