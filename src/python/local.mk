@@ -9,6 +9,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_dask_worker.py \
 	%D%/zkq/_defaults.py \
 	%D%/zkq/_definition.py \
+	%D%/zkq/_delivery.py \
 	%D%/zkq/_dev.py \
 	%D%/zkq/_download.py \
 	%D%/zkq/_environment.py \
@@ -24,11 +25,13 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_outage.py \
 	%D%/zkq/_patterns.py \
 	%D%/zkq/_payload.py \
+	%D%/zkq/_plan.py \
 	%D%/zkq/_proxy.py \
 	%D%/zkq/_registry.py \
 	%D%/zkq/_runner.py \
 	%D%/zkq/_schedule.py \
 	%D%/zkq/_script.py \
+	%D%/zkq/_stages.py \
 	%D%/zkq/_task.py \
 	%D%/zkq/_tracker.py \
 	%D%/zkq/_transfer.py \

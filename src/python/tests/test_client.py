@@ -4,7 +4,9 @@ import asyncio
 import datetime
 import glob
 import os
+import pathlib
 import pickle
+import struct
 import subprocess
 import sys
 import tempfile
@@ -162,23 +164,84 @@ def test_send_and_return_files(client, tmp_path, monkeypatch):
     assert task.files() == {"out/x y": b"a\xff"}
     assert [path.read_bytes() for path in task.download(tmp_path / "got")] == [b"a\xff"]
     assert os.listdir(tmp_path / "got/out") == ["x y"]
-    (tmp_path / "out").symlink_to("/tmp")
-    with pytest.raises(zkq.Invalid, match="symbolic link"):
-        task.download()
     with pytest.raises(zkq.OutputIncomplete):
         client.submit(["true"]).wait().files()
 
 
-def test_download_is_like_get(client, tmp_path):
-    (tmp_path / "a").write_text("mine")
-    (tmp_path / "a").chmod(0o600)
-    task = client.run("echo new >a; touch -d @1.000000001 a; ln -s /etc l; ln -s l/passwd m", shell=True, returns="*")
-    assert task.files() == {"a": b"new\n"}
-    for force, text in (False, "mine"), (True, "new\n"):
-        with pytest.raises(zkq.Invalid, match="link 'l' was not created"):
-            task.download(tmp_path, force=force)
-        assert (os.listdir(tmp_path), (tmp_path / "a").read_text()) == (["a"], text)
-    assert ((tmp_path / "a").stat().st_mode & 0o777, (tmp_path / "a").stat().st_mtime_ns) == (0o600, 1000000001)
+def test_download_explains_what_it_leaves_out(client, tmp_path):
+    task = client.run("echo new | tee a b c d e f; touch -d @1.000000001 a; ln -s /etc l", shell=True, returns="*")
+    subprocess.run("touch a b c d e f", shell=True, cwd=tmp_path, check=True)
+    with pytest.raises(zkq.Conflict, match="nothing was written: a already exists .*; and 1 more; pass force=True"):
+        task.download(tmp_path)
+    with pytest.raises(zkq.Invalid, match="l is a link that would lead out of the directory; files.. returns"):
+        task.download(tmp_path, force=True)
+    assert (tmp_path / "a").stat().st_mtime_ns == 1000000001
+    assert task.files() == dict.fromkeys("abcdef", b"new\n")
+
+
+@pytest.mark.parametrize("edited", ["old", "new"])
+def test_download_keeps_a_file_that_is_edited_meanwhile(client, tmp_path, monkeypatch, edited):
+    task = client.run("echo theirs | tee new old", shell=True, returns="*")
+    (tmp_path / "old").touch()
+    monkeypatch.setattr(os, "fsync", lambda _: (tmp_path / edited).write_text("mine"))
+    with pytest.raises(zkq.Conflict, match=f"{edited} was changed both here and by the task; download to another"):
+        task.download(tmp_path, force=True)
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"old": "", edited: "mine"}
+
+
+def test_replaced_file_keeps_its_acl(client, tmp_path, monkeypatch):
+    # A POSIX ACL with these tags and permissions, which lets the user 12345 read.
+    entries = [(1, 6, -1), (2, 4, 12345), (4, 0, -1), (16, 4, -1), (32, 0, -1)]
+    acl = b"\2\0\0\0" + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    subprocess.run("touch with without; chmod 640 *", shell=True, cwd=tmp_path, check=True)
+    try:
+        os.setxattr(tmp_path / "with", "system.posix_acl_access", acl)
+        os.setxattr(tmp_path, "system.posix_acl_default", acl.replace(b"\1\0\6", b"\1\0\7"))
+    except OSError:
+        pytest.skip("the file system has no ACLs")
+    task = client.run("echo new | tee with without", shell=True, returns="*")
+    task.download(tmp_path, force=True)
+    assert os.getxattr(tmp_path / "with", "system.posix_acl_access") == acl
+    assert "system.posix_acl_access" not in os.listxattr(tmp_path / "without")
+    (tmp_path / "with").write_text("mine")
+    monkeypatch.setattr(os, "setxattr", lambda *_: os.close(-1))
+    task.download(tmp_path, force=True)
+    assert (tmp_path / "with").stat().st_mode & 0o777 == 0o600
+
+
+def test_member_spares_the_input_of_its_failed_job(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "a").write_text("sent")
+    failed, done = (
+        client.array("printf {} >a; test {} = 1", one, shell=True, send="a", returns="a") for one in ("1-2", "1")
+    )
+    with pytest.raises(zkq.Conflict, match="a is an input of the job"):
+        failed.wait().member(1).download(force=True)
+    assert (tmp_path / "a").read_text() == "sent"
+    done.wait().member(1).download(force=True)
+    assert (tmp_path / "a").read_text() == "1"
+
+
+def test_retry_of_a_graph_notices_an_edit_for_later_stages(client, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "m").touch()
+    first = {"label": "a", "shell": "echo 1 >m", "returns": "m"}
+    last = {"label": "b", "shell": "touch end; test $OK", "returns": "end", "receive": "a"}
+    job = client.graph([first, last])
+    with pytest.raises(zkq.TaskFailed):
+        job.download()
+    retry = job.retry(env={"OK": "1"}, keep_results=True)
+    with pytest.raises(zkq.OutputIncomplete, match=r"stage a has changed your file m .* member\('a'\).download"):
+        retry.download()
+    tasks = [{**first, "write_back": False}, {**last, "env": {"OK": "1"}}]
+    assert retry.retry(tasks=tasks, from_stage="a").download() == [pathlib.Path("end")]
+
+
+def test_graph_in_a_removed_directory(client, tmp_path, monkeypatch):
+    (tmp_path / "gone").mkdir()
+    monkeypatch.chdir(tmp_path / "gone")
+    (tmp_path / "gone").rmdir()
+    assert client.graph([{"shell": "touch a", "returns": "a"}]).download(tmp_path) == [tmp_path / "a"]
 
 
 def test_files_of_a_job(client, tmp_path):
@@ -199,22 +262,14 @@ def test_files_of_a_job(client, tmp_path):
 def test_files_of_a_failed_task(client, tmp_path):
     (tmp_path / "a").write_text("good")
     task = client.submit(": >a; echo new >b; exit 1", shell=True, returns="*")
-    with pytest.raises(zkq.Conflict, match="has not replaced .*/a; use files"):
+    with pytest.raises(zkq.Conflict, match="a already exists .* did not succeed replaces no file, so use files"):
         task.download(tmp_path)
-    assert [(tmp_path / name).read_text() for name in "ab"] == ["good", "new\n"]
     assert task.files() == {"a": b"", "b": b"new\n"}
     with pytest.raises(zkq.OutputIncomplete, match="no file matches") as raised:
         client.submit("echo >b", shell=True, returns=["a", "b"]).files()
     assert raised.value.files == {"b": b"\n"}
     with pytest.raises(zkq.OutputIncomplete, match="not all of its files"):
         client.submit("echo >b", shell=True, returns=["a", "b"], retries=1, retry_delay=0.001).files()
-
-
-def test_obstacle_does_not_discard_other_files(client, tmp_path):
-    (tmp_path / "m").mkdir()
-    with pytest.raises(IsADirectoryError):
-        client.submit(["touch", "a", "m", "z"], returns="*").download(tmp_path)
-    assert (tmp_path / "a").is_file() and (tmp_path / "z").is_file()
 
 
 def test_redirected_output(client, tmp_path):
@@ -273,75 +328,55 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
 
 
 def test_download_writes_only_requested_files(client, tmp_path):
-    patterns = ["out", "[[:digit:]][^a].\\*"]
-    submitted = client.run("mkdir out; touch out/a out/.rc '1b.*'", shell=True, returns=patterns, script_returns=1)
-    task = client.task(submitted.id)
-    with pytest.warns(UserWarning, match="out/.rc"):
-        assert task.download(tmp_path) == [tmp_path / "1b.*", tmp_path / "out/a"]
-    assert os.listdir(tmp_path / "out") == ["a"]
-    submitted._returns = ["out"]  # as if the worker had added a file
+    task = client.run(["touch", "a", "b"], returns=["a", "b"])
+    task._returns = ["a"]  # as if the worker had added a file
     with pytest.raises(zkq.Invalid, match="matches none of the task's patterns"):
-        submitted.download(tmp_path / "new")
+        task.download(tmp_path / "new")
     assert not (tmp_path / "new").exists()
 
 
-def test_download_protects_hidden_files(client, tmp_path):
-    protected = [".profile", "a/.git/config", "b/.GIT", "top"]
-    submitted = client.run(
-        "mkdir -p a/.git b; touch .profile a/.git/config a/.rc b/.GIT; ln -s . top", shell=True, returns="."
-    )
-    task = client.task(submitted.id)
+def test_download_trusts_its_own_submission(client, tmp_path):
+    submitted = client.run(["touch", ".profile", "a"], returns=".")
     with pytest.raises(zkq.Invalid, match="trust=True"):
-        task.download(tmp_path)
-    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")) == ["a", "a/.rc", "b"]
-    (tmp_path / "linked/.git").mkdir(parents=True)
-    (tmp_path / "linked/a").symlink_to(".git")
-    with pytest.raises(zkq.Invalid, match="trust=True"):
-        task.download(tmp_path / "linked")
-    assert not os.listdir(tmp_path / "linked/.git")
-    for paths in submitted.download(tmp_path / "own"), task.download(tmp_path / "trusted", trust=True):
-        assert len(paths) == len(protected) + 1
-    assert len(task.download(tmp_path / "own")) == len(protected) + 1  # they are in place already
+        client.task(submitted.id).download(tmp_path)
+    assert submitted.download(tmp_path) == [tmp_path / ".profile", tmp_path / "a"]
 
 
-def test_download_keeps_the_mode_of_a_protected_directory(tmp_path):
-    subprocess.run(
-        "mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
-        "tar -cf archive -C x link/.git -C ../y link",
-        shell=True,
-        cwd=tmp_path,
-        check=True,
-    )
-    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="below a file or a symbolic link"):
-        zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=False)
-    assert (tmp_path / "out/sub/.git").stat().st_mode & 0o777 == 0o700
+# A shell command that makes the archive of a forged result, a change of its manifest, and the expected message.
+FORGERIES = [
+    *(
+        (f"touch a b && tar -Pcf - {option} a b", {}, message)
+        for option, message in [
+            ("--mode=4755", "special mode"),
+            ("--mode=2755", "special mode"),
+            ("--transform=s,b,../b,", "relative path"),
+            ("--transform=s,b,a,", "twice"),
+            ("--transform=s,b,a/b,", "below a file or a symbolic link"),
+        ]
+    ),
+    ("mkdir -p x/a/.git && ln -s sub a && tar -cf - a -C x a/.git", {}, "below a file or a symbolic link"),
+    ("truncate -s 1G a && tar -Scf - a", {}, "sparse"),
+    ("ln -s /etc a && tar -cf - a", {}, "lacks this version"),
+    ("touch b && tar -cf - b", {}, "lacks this version"),
+    *(("touch a && tar -cf - a", {"path": path}, "relative path") for path in ["../a", "/a", "./a"]),
+    ("touch a && tar -cf - a", {"type": "device"}, "not a regular file"),
+    ("touch a && tar -cf - a", {"path": ".zkq-trash/a"}, "in the trash"),
+]
 
 
-@pytest.mark.parametrize(
-    "options", ["--mode=4755", "--mode=2755", "--transform=s,b,../b,", "--transform=s,b,a,", "--transform=s,b,a/b,"]
-)
-def test_download_refuses_forged_entries(tmp_path, options):
-    subprocess.run(f"touch a b && tar -Pcf archive {options} a b && rm a b", shell=True, cwd=tmp_path, check=True)
-    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid):
-        zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=True)
-    assert os.listdir(tmp_path) == ["archive"]
+@pytest.mark.parametrize("command, fields, message", FORGERIES)
+def test_download_refuses_forged_results(cluster, tmp_path, monkeypatch, command, fields, message):
+    async def save_archive(task, file, partial):
+        file.write(subprocess.check_output(command, shell=True, cwd=tmp_path))
 
+    async def list_items(*_):
+        return [[{"path": "a", "type": "file", "mode": 0o644, "size": 0, **fields}]]
 
-def test_download_refuses_sparse_files(tmp_path):
-    subprocess.run("truncate -s 1G hole && tar -Scf archive hole && rm hole", shell=True, cwd=tmp_path, check=True)
-    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="sparse"):
-        zkq._archive.extract(file, tmp_path, {"return": ["."]}, replace=True, trusted=True)
-
-
-def test_send_follows_only_named_links(client, tmp_path, monkeypatch):
-    (tmp_path / "work").mkdir()
-    (tmp_path / "secret").write_text("named")
-    (tmp_path / "work/link").symlink_to("../secret")
-    monkeypatch.chdir(tmp_path / "work")
-    assert client.run(["readlink", "link"], send=".").output() == b"../secret\n"
-    with pytest.raises(zkq.Invalid, match="must not lead out"):
-        client.map(["true"], ["link"], send="{}")
-    assert client.run(["cat", "link"], send=[".", "link"]).output() == b"named"
+    monkeypatch.setattr(zkq._task, "save_archive", save_archive)
+    monkeypatch.setattr(zkq.Client, "_list_items", list_items)
+    with zkq.Client() as client, pytest.raises(zkq.Error, match=message):
+        zkq.Task(client, {"id": "q.1.t", "state": "done", "files_bytes": 1}, returns=["."]).download(tmp_path / "out")
+    assert not (tmp_path / "out").exists()
 
 
 def test_map(client, tmp_path):

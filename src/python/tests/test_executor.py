@@ -619,6 +619,9 @@ def test_files_that_a_call_writes(cluster, tmp_path, recwarn):
             future = executor.submit(save)
         assert future.result() is None and future.task.files() == {"models/1": b"weights"}
     assert os.listdir(tmp_path) == ["models"] and not recwarn
+    with zkq.Executor(returns="models/*") as executor:
+        future = executor.submit(lambda: save() or os.urandom(100000))  # a large value is a returned file too
+    assert future.task.download(tmp_path / "new") == [tmp_path / "new/models/1"]
     with pytest.warns(RuntimeWarning, match="save.* has left files .*: models/1;"):
         zkq.Executor().submit(save).result()
     with pytest.raises(zkq.TaskFailed, match="nothing"):

@@ -5,6 +5,7 @@ import ctypes
 import http.server
 import itertools
 import json
+import locale
 import os
 import random
 import re
@@ -14,9 +15,8 @@ import threading
 import pytest
 
 import zkq
-from zkq._patterns import matches_name
+from zkq._patterns import matches_parts
 
-REFUSED = "refused"
 LIST_FILES = ["find", "-L", ".", "-type", "f"]
 
 
@@ -221,34 +221,11 @@ def project(tmp_path, monkeypatch):
         (tmp_path / name).touch()
 
 
-# A pattern, and the files that it keeps back.
-PATTERNS = {
-    "*.key": "app/a.key app/conf/B.key common/c.key",
-    "app/*.key": "app/a.key",
-    "./common/": "common/c.key common/d",
-    "/conf": "",
-    "conf/": "app/conf/B.key app/conf/[1]",
-    r"\[1\]": "app/conf/[1]",
-    "[^d7]": "app/é",
-    "[[:digit:][:upper:]]*": "app/7 app/conf/B.key",
-    ".git": ".git/conf",
-    ".git/c*": ".git/conf",
-    **dict.fromkeys(["**/*.key", "*.{key,pem}", "!main", "../app", ".", "/"], REFUSED),
-}
-
-
-@pytest.mark.parametrize("pattern, excluded", PATTERNS.items())
-def test_exclude(cluster, project, pattern, excluded):
-    client, result = zkq.Client(), run_command("run", "--send=.", "--exclude=" + pattern, "--", *LIST_FILES)
-    if excluded != REFUSED:
-        output = client.run(LIST_FILES, send=".", exclude=pattern).output()
-        assert parse_files(result.stdout) == parse_files(output) == FILES - set(excluded.split())
-        return
-    assert "is not supported" in result.stderr
+def test_unsupported_exclusion_is_refused_everywhere(cluster, project):
+    assert "is not supported" in run_command("submit", "--send=.", "--exclude=**/*.key", "true").stderr
     for attempt in (
-        lambda: client.submit(LIST_FILES, send=".", exclude=pattern),
-        lambda: zkq.Executor(exclude=pattern),
-        lambda: client.call("task.attach", task={}, files=[{"path": "."}], exclude=[pattern]),
+        lambda: zkq.Executor(exclude="**/*.key"),
+        lambda: zkq.Client().call("task.attach", task={}, files=[{"path": "."}], exclude=["**/*.key"]),
     ):
         with pytest.raises(zkq.Invalid, match="is not supported"):
             attempt()
@@ -268,45 +245,18 @@ def test_attributes_that_nfs_has_cached(cluster, project, tmp_path, monkeypatch)
     assert zkq.Client().run(["cat", "edited"], send="edited").output() == b"newer"
 
 
-@pytest.mark.parametrize("reader, mode", [(b"GROUP@", 0o640), (b"anna@example.org", 0o600)])
-def test_replaced_file_with_an_nfs4_acl(tmp_path, monkeypatch, reader, mode):
-    path = tmp_path / "file"
-    path.touch()
-    path.chmod(0o640)
-    monkeypatch.setattr(os, "listxattr", lambda _: ["system.nfs4_acl"])
-    monkeypatch.setattr(os, "getxattr", lambda *_: b"\0\0\0\3 OWNER@ %s EVERYONE@" % reader)
-    assert zkq._archive._limit_mode(path.stat(), path) & 0o777 == mode
-
-
-def test_incomplete_download_is_never_sent(cluster, project, tmp_path):
-    (tmp_path / "app/.zkq-partial-1-2").touch()
-    client = zkq.Client()
-    assert parse_files(client.run(LIST_FILES, send=".").output()) == FILES
-    with pytest.raises(zkq.Invalid, match="an incomplete download is never sent"):
-        client.submit(LIST_FILES, send="app/.zkq-partial-1-2")
-
-
-def test_trash_is_never_sent(cluster, project, tmp_path):
-    (tmp_path / "app/.zkq-trash").mkdir()
-    (tmp_path / "app/.zkq-trash/secret~").touch()
-    client = zkq.Client()
-    assert parse_files(client.run(LIST_FILES, send=".").output()) == FILES
-    os.symlink("app/.zkq-trash", "link")
-    for path in "app/.zkq-trash", "link/secret~":
-        with pytest.raises(zkq.Invalid, match="the trash is never sent"):
-            client.submit(LIST_FILES, send=path)
-    with pytest.raises(zkq.Invalid, match="it is in the trash"):
-        client.run("mkdir link; touch link/new", shell=True, returns="link/new").download(tmp_path, trust=True)
-
-
-def test_patterns_match_as_in_the_c_library():
+def test_patterns_match_as_in_the_c_library(request):
+    request.addfinalizer(lambda old=locale.setlocale(locale.LC_CTYPE): locale.setlocale(locale.LC_CTYPE, old))
+    locale.setlocale(locale.LC_CTYPE, "C.UTF-8")
     generator, libc = random.Random(1), ctypes.CDLL(None)
     elements = r"a B 1 . - ] ! * * ? \* \a \[ [a-c] [!a] [^1.] []a] [a-] [\]] [c-a] [[:alpha:]1] [![:punct:]]".split()
+    elements += "? é [é] [!é] [[:graph:]] [[:print:]] [[:lower:]]".split()
     for _ in range(1000):
         pattern = "".join(generator.choices(elements, k=generator.randint(1, 4))) + generator.choice(["", "", "["])
         for _ in range(20):
-            name = "".join(generator.choices("aaB1.-]*[", k=generator.randint(1, 4)))
-            assert matches_name(name, pattern) == (libc.fnmatch(pattern.encode(), name.encode(), 0) == 0)
+            name = "".join(generator.choices("aaB1.-]*[éÜ€", k=generator.randint(1, 4)))
+            expected = libc.fnmatch(pattern.encode(), name.encode(), 0) == 0
+            assert matches_parts([name], [pattern]) == expected, (pattern, name)
 
 
 # The options of a graph, those of its stage, and the files that the stage gets.

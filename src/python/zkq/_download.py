@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 import zlib
 from typing import IO, TYPE_CHECKING, AsyncGenerator
 
 from ._definition import decode
 from ._errors import Error, Json, OutputIncomplete, make_error
-from ._outage import Backoff, log
+from ._outage import Backoff, log, repeat
+from ._plan import Change, parse_entry
+from ._runner import VALUES_FILE
 
 if TYPE_CHECKING:
+    from ._client import Client
     from ._task import Task
+
+MANIFESTS_AT_ONCE = 8
+# With these fields of a result, task.manifest need not read the result again.
+LOCATION_FIELDS = "id state worker attempt files_bytes files_sha256 from_history".split()
 
 
 @dataclasses.dataclass
@@ -36,11 +44,29 @@ def _check_unchanged(id: str, error: Error) -> None:
         raise make_error({"id": id, "code": "OutputIncomplete", "message": f"task {id}: {error}"}, OutputIncomplete)
 
 
-async def save_archive(task: Task, file: IO[bytes]) -> None:
-    """Write the files that an ended task has returned to an empty file, as a tar archive."""
+async def read_manifests(client: Client, infos: list[Json]) -> list[dict[str, Change]]:
+    """Return the entries, by name, that each of these ended tasks or jobs has returned."""
+    manifests = []
+    for start in range(0, len(infos), MANIFESTS_AT_ONCE):
+        requests = [
+            {"id": info["id"], "task": {name: info[name] for name in LOCATION_FIELDS if name in info}}
+            for info in infos[start : start + MANIFESTS_AT_ONCE]
+        ]
+        attempt = functools.partial(client._list_items, "task.manifest", requests)
+        for items in await repeat(client, f"list the files of task {infos[start]['id']}", attempt):
+            changes = map(parse_entry, items)
+            manifests.append({change.name: change for change in changes if change.name != VALUES_FILE})
+    return manifests
+
+
+async def save_archive(task: Task, file: IO[bytes], partial: bool) -> None:
+    """Write the files that an ended task has returned to an empty file, as a tar archive.
+
+    With partial, a job that has not succeeded delivers the files of its successful members.
+    """
     backoff, received, size = Backoff(task._client), Prefix(), None
     while True:
-        request: Json = {"id": task.id}
+        request: Json = {"id": task.id, "partial": partial}
         if received.size:
             request["resume"] = {"stdout": received.to_json()}
         try:

@@ -94,7 +94,17 @@ def _read_contents(entry: Entry) -> Iterator[bytes]:
             yield from split(block, PIECE_BYTES if done < LARGE_PIECES_FROM else LARGE_PIECE_BYTES)
             done += len(block)
         _check_unchanged(entry, file, done == entry.size)
-    entry.checksum = digests[0].hex() if len(digests) == 1 else hashlib.sha256(b"".join(digests)).hexdigest()
+    entry.checksum = _join_digests(digests)
+
+
+def _join_digests(digests: list[bytes]) -> str:
+    return digests[0].hex() if len(digests) == 1 else hashlib.sha256(b"".join(digests)).hexdigest()
+
+
+def compute_checksum(path: os.PathLike[str]) -> str:
+    """Return the checksum that a manifest has for the contents of a local file."""
+    with open(path, "rb") as file:
+        return _join_digests([hashlib.sha256(block).digest() for block in iter(lambda: file.read(CHECKSUM_BYTES), b"")])
 
 
 def compute_digest(entries: list[Entry]) -> str:

@@ -6,8 +6,10 @@ The module fnmatch would not do, because it knows neither the backslash nor the 
 from __future__ import annotations
 
 import functools
+import os
 import re
-from typing import Iterable
+from pathlib import PurePosixPath
+from typing import Iterable, Sequence
 
 from ._errors import Invalid
 
@@ -23,9 +25,9 @@ CLASSES = {
     "blank": r"[ \t]",
     "cntrl": r"[\0-\x1f\x7f]",
     "digit": "[0-9]",
-    "graph": r"[^\0- \x7f]",
-    "print": r"[^\0-\x1f\x7f]",
-    "punct": r"[^\0- \x7f\w]|_",
+    "graph": r"[^\0- \x7f\udc80-\udcff]",
+    "print": r"[^\0-\x1f\x7f\udc80-\udcff]",
+    "punct": r"[^\0- \x7f\udc80-\udcff\w]|_",
     "space": r"\s",
     "xdigit": "[0-9A-Fa-f]",
 }
@@ -49,16 +51,33 @@ def is_excluded(patterns: Iterable[str], name: str) -> bool:
     for pattern in patterns:
         wanted = [part for part in pattern.split("/") if part not in ("", ".")]
         for start in range(1 if "/" in pattern.rstrip("/") else len(parts)):
-            if 0 < len(wanted) <= len(parts) - start and all(map(matches_name, parts[start:], wanted)):
+            if 0 < len(wanted) <= len(parts) - start and matches_parts(parts[start:], wanted):
                 return True
             if parts[start] == ".git":  # a repository needs all of its files
                 break
     return False
 
 
-def matches_name(name: str, pattern: str) -> bool:
-    """Like fnmatch(3) without flags."""
-    return bool(_compile(pattern).fullmatch(name))
+def covers(pattern: str, name: str) -> bool:
+    """Return whether a pattern of "returns" matches a normalized path, or a directory above it."""
+    wanted, parts = PurePosixPath(pattern).parts, PurePosixPath(name).parts
+    if wanted == parts[: len(wanted)]:
+        return True
+    needs_dot = any(part.startswith(".") and not one.startswith((".", "\\.")) for part, one in zip(parts, wanted))
+    return len(wanted) <= len(parts) and not needs_dot and matches_parts(parts, wanted)
+
+
+def matches_parts(names: Sequence[str], patterns: Sequence[str]) -> bool:
+    """Return whether each pattern matches its name. Like fnmatch(3) of glibc, try characters and then bytes."""
+    pairs = list(zip(names, patterns))
+    if all(_compile(pattern).fullmatch(name) for name, pattern in pairs):
+        return True
+    return all(_compile(_to_bytes(pattern)).fullmatch(_to_bytes(name)) for name, pattern in pairs)
+
+
+def _to_bytes(text: str) -> str:
+    """Return a text with one character for each byte. Those beyond ASCII belong to no class."""
+    return text if text.isascii() else os.fsencode(text).decode("ascii", "surrogateescape")
 
 
 @functools.lru_cache(maxsize=1024)

@@ -67,7 +67,7 @@ def _modify(value: str, modifier: str) -> str:
     return os.path.splitext(value)[0] if "." in modifier else value
 
 
-def _stat_uncached(path: str, follow_symlinks: bool = True) -> os.stat_result:
+def stat_uncached(path: str, follow_symlinks: bool = True) -> os.stat_result:
     """Like os.stat(). NFS misses an edit from another machine until the file is opened, so this opens a regular one."""
     status = os.stat(path, follow_symlinks=follow_symlinks)
     if not stat.S_ISREG(status.st_mode):
@@ -156,7 +156,7 @@ class Files:
         if isinstance(source, bytes):
             self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL, NO_TIME}))
         else:
-            self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL}, _stat_uncached(source)))
+            self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL}, stat_uncached(source)))
 
     def list_names(self) -> list[str]:
         """Return the names on the worker."""
@@ -173,7 +173,7 @@ class Files:
         old.flags &= entry.flags
 
     def _walk(self, name: str, path: str, top: str, flags: set[str]) -> None:
-        status = _stat_uncached(path, follow_symlinks=path == top)
+        status = stat_uncached(path, follow_symlinks=path == top)
         if stat.S_ISLNK(status.st_mode) and name in self._followed:
             # Another given path leads through the link. It gets the other files only if they are being sent anyway.
             if not os.path.exists(path) or not _is_within(path, top):
