@@ -85,6 +85,7 @@ class RetryEdits(unittest.TestCase):
             self.both_choices,
             self.kinds_of_changes,
             self.other_inputs,
+            self.linked_inputs,
             self.other_directories,
             self.large_input,
             self.files_that_cannot_be_read_again,
@@ -94,7 +95,7 @@ class RetryEdits(unittest.TestCase):
         )
 
     def test_tasks(self):
-        self.run_cases(self.several_tasks, self.skipped_tasks, self.schedules, self.own_results)
+        self.run_cases(self.several_tasks, self.many_tasks, self.skipped_tasks, self.schedules, self.own_results)
 
     def test_second_correction(self):
         self.run_cases(self.second_send, self.second_file_of_a_schedule, self.edited_file_of_variables)
@@ -187,6 +188,14 @@ class RetryEdits(unittest.TestCase):
         self.assertEqual(user.changes(), names)
         user.sh("zkq run --stdin /dev/stdin --env-file /dev/fd/3 -- false <in.txt 3<vars.env; echo >>in.txt")
         self.assertEqual(user.changes(), [])
+
+    def linked_inputs(self, user):
+        """The links are sent as links, but the submission has also read the files behind them."""
+        user.write("own/p.yaml", "{stages: {a: {send: ., exclude: own, shell: 'false'}, b: {stdin: in, shell: cat}}}\n")
+        user.sh("echo 1 >own/in; ln -s own/* .; zkq run p.yaml", 1)
+        self.assertEqual(user.changes(), [])
+        user.sh("echo >>own/in; echo >>own/p.yaml")
+        self.assertEqual(user.changes(), ["in", "p.yaml"])
 
     def other_directories(self, user):
         user.write("ci/p.yaml", "{send: ., stages: {a: {shell: '$UP && cat conf data/rows own'}}}")
@@ -298,6 +307,18 @@ class RetryEdits(unittest.TestCase):
         refused = user.sh("zkq retry -f --failed --name m", 125)
         self.assertEqual(len(re.findall("not retried", refused.stderr)), 2)
         self.assertEqual(sorted(user.paste(refused, PRESENT).stdout.split()), ["1", "3", "3"])
+
+    def many_tasks(self, user):
+        """Ten tasks are named. A run and a task without recorded paths get commands of their own."""
+        user.sh("echo 1 >a; zkq cron set many --at '%s' -- false" % taskfields.NEVER)
+        run = user.sh("zkq cron run -w many", 1).stdout.strip()
+        ids = self.submit_failing(user, "--shell '$UP && echo plain'", *["--send a --shell '$UP && cat a'"] * 11)
+        user.sh("echo 2 >a; zkq cron set many -- echo run")
+        user.repair()
+        refused = user.sh("zkq retry -f %s %s" % (run, " ".join(ids)), 125)
+        self.assertEqual(refused.stderr.count("not retried"), 10)
+        self.assertIn("2 further tasks", refused.stderr)
+        self.assertEqual(sorted(user.paste(refused, PRESENT).stdout.split()), ["2"] * 11 + ["plain", "run"])
 
     def skipped_tasks(self, user):
         for number, options in enumerate(["", "--reread", "-e WHO=first"]):
@@ -411,9 +432,12 @@ class RetryEdits(unittest.TestCase):
                 job = json.loads(user.sh(command).stdout)["items"][0]["job"]
                 self.assertEqual(job["stages"][0]["task"][key], value)
 
-        text = "{warn-signal: USR1@1s, time-limit: 1h, stages: {a: {shell: 'false'}}}"
-        user, refused = self.correct_and_edit(text, "--warn-signal=HUP@5s", "USR1", "USR2")
-        self.assertIn("give their options again", refused.stderr)
+        for fields, option, old, new in [
+            ("warn-signal: USR1@1s, time-limit: 1h", "--warn-signal=HUP@5s", "USR1", "USR2"),
+            ("preemptible: true, nice: 1", "--preemptible", "preemptible: true, ", ""),
+        ]:
+            user, refused = self.correct_and_edit("{%s, stages: {a: {shell: 'false'}}}" % fields, option, old, new)
+            self.assertIn("give their options again", refused.stderr)
 
     def hidden_commands(self, _):
         for text, first in itertools.product(
