@@ -323,7 +323,8 @@ class Corrections(unittest.TestCase):
                 self.assertIn(message, team.refusal("retry", "--reread", first, code=1))
 
             team.apply(refund={**REFUND, "parameters": {**declared, "ORDER": {"pattern": r"\d{6}"}, "NEW": None}})
-            team.zkq("retry", "--wait", first)  # a plain retry is not checked again
+            self.assertIn("--as-submitted", team.refusal("retry", first, code=1))
+            team.zkq("retry", "--wait", "--as-submitted", first)  # the old values are not checked again
             # That success cannot be compared with a failure from before the change.
             team.zkq("retry", "--wait", "--reread", "--again", second, "-eORDER=200000", "-eNEW=x")
             self.assertEqual(team.ledger(), ["1 apply", "200000 apply"])

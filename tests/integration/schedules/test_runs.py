@@ -470,7 +470,7 @@ class Runs(unittest.TestCase):
             self.assertEqual(times(time + ".." + time), [first, second])
             self.assertEqual(times(second.isoformat()), [second])
 
-    def test_retry_of_a_regular_run_warns_only_after_a_change(self):
+    def test_retry_of_a_regular_run_is_refused_only_after_a_change(self):
         def failed():
             return [run["id"] for run in self.schedule("load").get("last", []) if run.get("state") == "failed"]
 
@@ -480,7 +480,8 @@ class Runs(unittest.TestCase):
         run = failed()[0]
         self.assertNotIn("has changed", self.zkq("retry", "--dry-run", run).stderr)
         self.zkq("cron", "set", "load", "true")
-        self.assertIn("load has changed", self.zkq("retry", "--dry-run", run).stderr)
+        self.assertIn("load has been changed", self.zkq("retry", "--dry-run", run, code=1).stderr)
+        self.assertIn("load has changed", self.zkq("retry", "--dry-run", "--as-submitted", run).stderr)
 
     @stories.sanitized
     @stories.short

@@ -335,7 +335,7 @@ class Confinement(unittest.TestCase):
         own.zkq("cron", "run", "-w", "grow", code=1)
         own.write("list", "data\nmore\n")
         own.zkq("cron", "set", "grow", "--each=list")
-        own.zkq("retry", "-f", "-eOK=1", "last")
+        own.zkq("retry", "-f", "--as-submitted", "-eOK=1", "last")
         self.assertEqual(own.read("data"), "new")
 
     def test_partial_change_adopts_no_pattern(self):

@@ -53,7 +53,7 @@ class Corrections(unittest.TestCase):
     def test_pipeline(self):
         zkq = self.client.zkq
         self.fail_pipeline()
-        warnings = zkq("retry", "-q", "--dry-run", "last").stderr
+        warnings = zkq("retry", "-q", "--as-submitted", "--dry-run", "last").stderr
         self.assertIn("as they were submitted", warnings)
         self.assertIn("final stage clean has run", warnings)
         again, keep = self.proposals("--reread", "last")
@@ -72,7 +72,7 @@ class Corrections(unittest.TestCase):
             ids = [self.client.submit("./job.sh", "1"), self.client.submit("--after=last", "./job.sh", "0")]
             self.cluster.result(ids[1])
             self.client.write("job.sh", "#!/bin/sh\necho new")
-            done = self.client.zkq("retry", "-qf", "--reread", *ids[:count])
+            done = self.client.zkq("retry", "-qf", "--reread", "--as-submitted", *ids[:count])
             self.assertEqual((done.stdout, "as they were submitted" in done.stderr), (output, "old" in output))
 
     def test_reread_never_ignores_an_edit_silently(self):
@@ -319,7 +319,7 @@ class Corrections(unittest.TestCase):
             # Without the script, the retry can only correct the stored definition.
             os.unlink(client.path("job.sh"))
             os.unlink(client.path("input"))
-            zkq("retry", "-w", "--stdin=-", "last", text="new", code=3)
+            zkq("retry", "-w", "--as-submitted", "--stdin=-", "last", text="new", code=3)
             for version in "12":
                 client.write("job.sh", "#!/bin/sh\necho %s $(cat); exit 3\n" % version)
                 zkq("retry", "-w", "--reread", "last", code=3)
@@ -371,8 +371,8 @@ class Corrections(unittest.TestCase):
         job = zkq("submit", "-w", "../job.sh", code=3).stdout.strip()
         self.assertNotIn("warning", zkq("retry", "--dry-run", job).stderr)
         client.write("../job.sh", "#!/bin/sh\necho new\n")
-        for anywhere in client, Client(self.cluster, "other"):
-            self.assertIn("as they were submitted", anywhere.zkq("retry", "--dry-run", job).stderr)
+        self.assertIn("changed or removed ../job.sh since", zkq("retry", "--dry-run", job, code=1).stderr)
+        self.assertIn("as they were submitted", Client(self.cluster, "other").zkq("retry", "--dry-run", job).stderr)
         self.assertEqual(zkq("retry", "-f", "--reread", "--trust-file", job).stdout, "new\n")
 
     def test_reread_after_a_plain_retry(self):
@@ -381,7 +381,7 @@ class Corrections(unittest.TestCase):
             zkq("cron", "set", name, "--at=@yearly", *options, "false")
             first = zkq("cron", "run", "--wait", name, code=1).stdout.strip()
             zkq("cron", "set", name, "--shell", "echo new")
-            self.assertIn("--reread uses the new ones", zkq("retry", "--wait", first, code=1).stderr)
+            self.assertIn("--reread uses the new ones", zkq("retry", "-w", "--as-submitted", first, code=1).stderr)
             self.assertEqual(zkq("retry", "-f", "--reread", first).stdout, "new\n")
             self.assertIn("already retried", zkq("retry", "--reread", first, code=1).stderr)
 
