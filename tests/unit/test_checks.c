@@ -625,6 +625,21 @@ START_TEST(schedules)
 }
 END_TEST
 
+START_TEST(hooks_that_are_addresses)
+{
+	put_string(queue, "on_done", "curl https://example.org/done");
+	replace(&facts.schedules, "[{'name':'a','schedule':{'task':{'on_fail':'mail ops@example.org'}}}]");
+	ck_assert_str_eq(judge()->text, "");
+	put_string(queue, "on_done", "https://example.org/done");
+	expect("warning queues queue default: its --on-done is a URL or a mail address", "--notify");
+	setup();
+	replace(&facts.schedules, "[{'name':'a','schedule':{'task':{'on_fail':'ops@example.org'}}}]");
+	expect("warning schedules schedule a: its --on-fail is", "--notify");
+	replace(&facts.schedules, "[{'name':'b','schedule':{'job':{'on_end':'mailto:ops'}}}]");
+	expect("warning schedules schedule b: its --on-end is", "--on-end='zkq notify");
+}
+END_TEST
+
 START_TEST(large_parents_and_foreign_znodes)
 {
 	replace(&facts.parents, "[{'path':'/zkq/queues/default/inbox','children':30000}]");
@@ -767,6 +782,7 @@ main(void)
 	tcase_add_test(cases, worker_on_a_server);
 	tcase_add_test(cases, queues);
 	tcase_add_test(cases, schedules);
+	tcase_add_test(cases, hooks_that_are_addresses);
 	tcase_add_test(cases, large_parents_and_foreign_znodes);
 	tcase_add_test(cases, access_table);
 	tcase_add_test(cases, open_tree_and_missing_keys);

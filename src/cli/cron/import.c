@@ -21,6 +21,7 @@
 #include "cli/cron/cron.h"
 #include "cli/cron/crontab.h"
 #include "cli/cron/shell_line.h"
+#include "cli/define/mistakes.h"
 #include "cli/define/script.h"
 #include "cli/define/task_options.h"
 #include "core/util/alloc.h"
@@ -395,6 +396,7 @@ cmd_cron_import(int argc, char **argv)
 	int code = read_options();
 	if (code)
 		return code;
+	mistakes_check_timeout(NULL);
 	if (argc == 0 || strcmp(argv[0], "-") == 0)
 		return import_crontab(stdin, "standard input");
 

@@ -118,6 +118,12 @@ def test_endless_iterables(monkeypatch):
             client.map(["true"], itertools.repeat(("a", "b" * 60000)))
 
 
+@pytest.mark.parametrize("indexes", ["08-11", "1,05", "7-010"])
+def test_leading_zeros(indexes):
+    with zkq.Client(hosts="127.0.0.1:1") as client, pytest.raises(zkq.Invalid, match="no leading zeros"):
+        client.array(["true"], indexes)
+
+
 def test_queue_of_a_token_does_not_block_the_event_loop(monkeypatch):
     """The server runs in the loop of the client, so it can answer only if the client yields."""
     monkeypatch.setenv("ZKQ_CONFIG", "/dev/null")

@@ -243,6 +243,8 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["items"] = [to_item(item) for item in task["items"]]
     if isinstance(task.get("array"), list):
         task["array"] = _format_indexes(task["array"])
+    elif re.search(r"(^|[,-])0\d", str(task.get("array", ""))):
+        raise Invalid("array: an index has no leading zeros; remove them, or give padded texts to map()")
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
     members = _list_members(task) if any("{" in path for path in task.get("send", [])) else []
     files = Files(

@@ -407,7 +407,7 @@ def submitting():
         (["--where=worker==typo"], {}, "worker=typo"),
         ([], {"workers": False}, "no worker can"),
         ([], {"pause": {}}, "cannot start yet, because the queue"),
-        (["--timeout=1h"], {}, "--time-limit"),
+        (["--timeout=1m"], {}, "--time-limit"),
     ):
         shown = run(["submit", *words, "true"], columns=80, leaders=1, tasks="", **content)
         expect("submit %s on a terminal" % words, shown, 0, out_has=["warning: ", text])

@@ -24,7 +24,7 @@ class KnownFailures(unittest.TestCase):
             self.assertIn(short.returncode, (69, 75), short.stderr)
             self.assertEqual(short.stdout, "")
             waits = subprocess.Popen(
-                cluster.program("zkq") + ["submit", "--timeout=1h", "--", "true"],
+                cluster.program("zkq") + ["submit", "--timeout=4m", "--", "true"],
                 text=True,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import pty
+import re
 import shlex
 import subprocess
 import unittest
@@ -167,6 +168,20 @@ class Corrections(unittest.TestCase):
             operand = self.client.zkq("wait", job, code=1).stderr.partition(": zkq logs ")[2].splitlines()[0]
             words = subprocess.check_output("printf '%s\\n' " + operand, shell=True, text=True).splitlines()
             self.assertEqual(self.client.zkq("logs", *words).stdout, "mine\n")
+
+    def test_lowered_limits_are_named(self):
+        self.client.write(
+            "p.yaml",
+            "stages: {a: {shell: 'false', time-limit: 1m, mem: 50M}, b: {after: a, shell: 'true'},\n"
+            "  c: {after: a, shell: 'true', time-limit: 1h, mem: 90M}}",
+        )
+        self.client.zkq("run", "p.yaml", code=1)
+        for options, lowered in (
+            (["-t2m", "--mem=90M"], [("time limit", "c", "1h", "2m")]),
+            (["-t1h", "--mem=60M"], [("memory", "c", "90 MiB", "60 MiB")]),
+        ):
+            messages = self.client.zkq("retry", "-q", "--dry-run", *options, "last").stderr
+            self.assertEqual(re.findall(r"lowers the (.*) of stage (.) from (.*) to (.*);", messages), lowered)
 
     def test_summary_proposes_the_correction(self):
         client, zkq = self.client, self.client.zkq

@@ -59,7 +59,7 @@ overridden_update(struct zkq_call *call, json_t *lineage, json_t *earlier, const
 		value = json_object_get(recorded, name);
 		if (!json_is_string(value) && !json_is_null(value))
 			return call_fail(call, ZKQ_EINVAL,
-			    "an earlier --env-file has replaced %s, whose value before that is not known; add -e %s=VALUE",
+			    "an earlier --env-file has replaced %s, whose former value is unknown; add -e %s=VALUE",
 			    name, name);
 		restore_value(definition, name, value);
 	}
