@@ -97,6 +97,23 @@ class LeftOut(unittest.TestCase):
         for option in "--directory=DIR", "--directory={}":
             client.zkq("get", option, "last")
 
+    def test_stage_whose_files_are_unreadable(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            builder = cluster.worker("builder", 1)
+            cluster.worker("tester", 1)
+            cluster.ready(2)
+            client = Client(cluster, "user")
+            client.write("source", "new")
+            pipeline = BUILD_AND_TEST % ", where: worker==builder"
+            client.write("p.yaml", pipeline.replace("receive:", "where: worker==tester, receive:"))
+            job = client.submit("--wait", "p.yaml")
+            builder.kill()
+            client.zkq("get", job)
+            client.write("app", "old")
+            done = client.zkq("get", "--timeout=1s", job, code=69)
+            self.assertIn("without the files of stage build", done.stderr)
+
     def test_earlier_download_of_a_stage(self):
         client = self.new_client("source")
         client.write("p.yaml", BUILD_AND_TEST % "")
