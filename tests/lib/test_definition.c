@@ -181,6 +181,18 @@ START_TEST(digest_follows_the_table)
 }
 END_TEST
 
+START_TEST(digest_ignores_added_sources)
+{
+	json_auto_t *none = json_object(), *named = parse("{'receive_stages':[{'numbers':'1'}]}");
+	json_auto_t *added = parse("{'receive_stages':[{'numbers':'2','sent_only':true}]}");
+	json_auto_t *both = parse("{'receive_stages':[{'numbers':'1'},{'numbers':'2','sent_only':true}]}");
+
+	ck_assert(have_same_digest(added, NULL, none));
+	ck_assert(have_same_digest(both, NULL, named));
+	ck_assert(!have_same_digest(both, NULL, none));
+}
+END_TEST
+
 START_TEST(digest_ignores_where_data_is)
 {
 	json_auto_t *plain = parse("{'stdin':'A','files_digest':'d','files_base64':'old'}");
@@ -203,5 +215,5 @@ int
 main(void)
 {
 	return RUN_TESTS("definition", rules, laws, layers_of_a_job, digest_follows_the_table,
-	    digest_ignores_where_data_is);
+	    digest_ignores_added_sources, digest_ignores_where_data_is);
 }

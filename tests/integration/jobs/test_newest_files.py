@@ -156,6 +156,12 @@ class NewestFiles(unittest.TestCase):
         self.zkq("wait", job + "/report")
         self.assertEqual(self.client.read("seen"), "1.0\n")
 
+    def test_too_many_sources(self):
+        stages = {name: {"array": "1-50001", "command": "true", "return": "VERSION"} for name in "ab"}
+        stages["c"] = {"after": ["a", "b"], "command": "true"}
+        self.client.write("p.yaml", json.dumps({"send": "VERSION", "stages": stages}))
+        self.assertIn("more than 100000 earlier tasks", self.zkq("submit", "p.yaml", code=65).stderr)
+
     def test_arrays_are_paired_only_if_that_loses_nothing(self):
         first = {"items": list("abc"), "send": "{}", "shell": "echo {} >>{}", "return": "{}"}
         second = {"after": "first", "items": list("abc"), "send": "{}", "shell": "cat *; : {}"}

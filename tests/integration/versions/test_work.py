@@ -119,6 +119,13 @@ PATCHED = """stages:
   build: {receive: patch, shell: cat conf}
 """
 
+RELEASE = """send: VERSION
+stages:
+  bump: {return: VERSION, shell: echo 1.1 >VERSION}
+  package: {after: bump, shell: cat VERSION}
+  publish: {after: package, shell: 'false'}
+"""
+
 
 class Work(unittest.TestCase):
     def check_files(self, client):
@@ -231,6 +238,18 @@ class Work(unittest.TestCase):
         with mixed.Cluster(OLD) as cluster:
             cluster.start_all()
             self.check_programs(mixed.Client(cluster, "user", OLD, by_url=False), OLD, NEW)
+
+    def test_added_sources_do_not_change_a_definition(self):
+        """Only the new version lets "package" receive from "bump"."""
+        with mixed.Cluster(NEW) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", OLD, by_url=False)
+            client.write("VERSION", "1.0")
+            client.write("p.yaml", RELEASE)
+            job = client.zkq("submit", "--wait", "--idempotency-key=release", "p.yaml", code=1).stdout
+            client.build = mixed.build_of(NEW)
+            self.assertEqual(client.zkq("submit", "--idempotency-key=release", "p.yaml").stdout, job)
+            client.zkq("retry", "--dry-run", "--reread", job.strip())
 
     def test_client_is_upgraded_between_tries(self):
         """The new client continues a pipeline with the notes that the old one has left, and the reverse."""
