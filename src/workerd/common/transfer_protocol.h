@@ -48,6 +48,7 @@ enum kept_answer {
 	KEPT_PROVIDED = 'n', /* or, for a query, not wanted */
 	KEPT_WANTED = 'y',
 	KEPT_MISSING = 'k', /* it is wanted and will be kept, so other transfers should wait for it */
+	KEPT_ADDED = 'a',   /* only for a query: it is not sent, but within a sent directory */
 };
 
 /* ---- with the runner ---- */

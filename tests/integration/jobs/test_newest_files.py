@@ -113,6 +113,21 @@ class NewestFiles(unittest.TestCase):
                 for name in ("top", "other", "dir/one") if succeeds else ():
                     self.assertEqual(remote.read(name), local.read("work/" + name))
 
+    def test_excluded_files_are_not_passed_on(self):
+        self.client.write("site/page", "old\n")
+        self.client.write("site/public.key", "old\n")
+        command = "cd site; mkdir cache; echo new | tee page public.key added private.key >cache/a"
+        stages = {
+            "build": {"shell": command, "return": "site"},
+            # The next stage is sent the same files, but must not reuse this scratch directory.
+            "sign": {"after": "build", "shell": "test -e site/private.key"},
+            "publish": {"after": "sign", "exclude": "*.key", "shell": "grep -r . site"},
+        }
+        pipeline = {"send": ["site", "site/public.key"], "exclude": "cache", "stages": stages}
+        self.client.write("p.yaml", json.dumps(pipeline))
+        lines = self.zkq("run", "-q", "p.yaml").stdout.split()
+        self.assertEqual(sorted(lines), ["site/added:new", "site/page:new", "site/public.key:new"])
+
     def test_schedules_exports_and_python(self):
         self.zkq("cron", "set", "-q", "release", *daily(2), "p.yaml")
         self.zkq("cron", "export", "s.yaml")

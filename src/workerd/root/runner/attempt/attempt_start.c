@@ -127,6 +127,9 @@ compute_key(const struct task_spec *spec, unsigned segment, char key[SHA256_TEXT
 	}
 	for (const char *const *path = spec->share; path && *path; path++)
 		fprintf(out, "%" PRIu64 " %s%c", share_generation, *path, '\0');
+	/* The exclusions select among the files of earlier stages. */
+	for (const char *const *pattern = spec->excluded; spec->receive && pattern && *pattern; pattern++)
+		fprintf(out, "-%s%c", *pattern, '\0');
 	if (spec->files)
 		fwrite(spec->files, spec->files_len, 1, out);
 	if (ferror(out) || fclose(out) != 0)
