@@ -74,6 +74,7 @@ local_open(const char *path, int flags)
 		errno = EXDEV;
 		return -1;
 	}
+	record_add_redirection();
 	return STDIN_FILENO;
 }
 

@@ -74,15 +74,18 @@ retry_load_record(const char *id)
 	}
 	if (local_option_find_given(READS_TREE | READS_COMMANDS))
 		record_remove_sent(record);
+	if (options_given(reread_find_redirected_option(old)))
+		record_remove_redirected(record);
+	if (json_object_get(retry.definitions, id))
+		record_keep_redirected(record);
 	return record;
 }
 
-/* A new definition has none of the old files, so it never gets the old record, even if its own cannot be written. */
 static void
 inherit_record(const char *old_id, const char *new_id)
 {
 	const struct file_record *added = reread_get_record(old_id);
-	struct file_record *kept = json_object_get(retry.definitions, old_id) ? NULL : retry_load_record(old_id);
+	struct file_record *kept = retry_load_record(old_id);
 	const bool can_combine = record_is_from_here(kept);
 
 	if (can_combine)

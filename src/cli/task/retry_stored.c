@@ -74,6 +74,7 @@ retry_compare_schedules(json_t *request)
 struct comparison {
 	bool allows_missing; /* the files of members need not exist, because these may be given up */
 	struct path_list changed;
+	json_t *redirected; /* owned; the path of the standard input if that has changed, or NULL */
 	bool has_changed_sent;
 	bool has_edited_input; /* the definition may now name other files */
 	bool lacks_named;
@@ -93,6 +94,8 @@ on_file(void *context, const struct recorded_file *file)
 	if (file->state == RECORD_UNCHANGED)
 		return;
 	path_list_add(&comparison->changed, file->path);
+	if (file->flags & RECORD_REDIRECTED && !comparison->redirected)
+		comparison->redirected = json_string_nocheck(file->path);
 	comparison->has_changed_sent |= (file->flags & RECORD_SENT) != 0;
 	comparison->has_edited_input |= file->state == RECORD_EDITED && file->flags & RECORD_OPENED;
 }
@@ -107,6 +110,10 @@ find_options(const json_t *old, const struct file_record *record, const struct c
 
 	if (!words || (comparison->lacks_named && !comparison->has_edited_input))
 		return NULL;
+	if (comparison->redirected)
+		add_value(words,
+		    json_sprintf("--%s=%s", reread_find_redirected_option(old),
+			json_string_value(comparison->redirected)));
 	if (has_origin && !reread_has_own_paths(old))
 		return NULL;
 	if (!has_origin && !get_string(old, "schedule") && retry_sends_files(old))
@@ -136,22 +143,21 @@ examine(json_t *item)
 	json_t *old = get_bool(item, "dependent") ? item : json_object_get(retry.old, id);
 	json_t *finding = json_pack("{sO}", "item", old ? old : item);
 
-	/* With a new definition, the command line already has the necessary options. */
-	if (json_object_get(retry.definitions, id)) {
-		put_value(finding, "options", json_pack("[s]", "--reread"));
-		return finding;
-	}
-
 	struct file_record *record = retry_load_record(id);
 	struct comparison comparison = { .allows_missing = retry_allows_missing(old) };
 
 	record_compare(record, on_file, &comparison);
-	if (has_changed_schedule(item))
+	if (has_changed_schedule(item) && !json_object_get(retry.definitions, id))
 		put_format(finding, "changed", "its schedule %s has been changed",
 		    get_string(item, "changed_schedule"));
 	else if (path_list_count(&comparison.changed) > 0)
 		put_format(finding, "changed", "you have changed or removed %s", comparison.changed.text);
-	json_object_set_new(finding, "options", find_options(old, record, &comparison));
+	/* With a new definition, the command line already has the options for all but a redirection. */
+	if (json_object_get(retry.definitions, id) && !comparison.redirected)
+		put_value(finding, "options", json_pack("[s]", "--reread"));
+	else
+		json_object_set_new(finding, "options", find_options(old, record, &comparison));
+	json_decref(comparison.redirected);
 	path_list_clear(&comparison.changed);
 	record_free(record);
 	return finding;

@@ -100,6 +100,30 @@ class RetryEdits(unittest.TestCase):
     def test_second_correction(self):
         self.run_cases(self.second_send, self.second_file_of_a_schedule, self.edited_file_of_variables)
 
+    def test_redirection(self):
+        self.run_cases(self.redirected_files, self.input_of_a_loop)
+
+    def redirected_files(self, _):
+        for command, options in (
+            ("--shell 'cat; $UP'", ""),
+            ("--send job.sh -i - -- ./job.sh", "--reread"),
+            ("--each - --shell 'echo {}; $UP'", ""),
+        ):
+            user = self.new_user()
+            user.write("in", "old\n")
+            user.write("job.sh", "#!/bin/sh\ncat; $UP\n")
+            user.sh("chmod +x job.sh; zkq run %s <in" % command, 1)
+            user.sh("zkq retry -f %s last" % options, 1)
+            user.write("in", "new\n")
+            user.repair()
+            self.assertEqual(user.changes(options), ["in"])
+            self.assertEqual(user.paste(user.sh("zkq retry -f %s last" % options, 125), PRESENT).stdout, "new\n")
+
+    def input_of_a_loop(self, user):
+        user.write("list", "a\nb\n")
+        user.sh("while read -r line; do zkq run false; done <list; echo c >>list")
+        self.assertEqual(user.changes(), [])
+
     def second_send(self, user):
         for name in "abc":
             user.write(name, name)
