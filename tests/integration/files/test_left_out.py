@@ -166,6 +166,23 @@ class LeftOut(unittest.TestCase):
         self.assertEqual([client.read(name) for name in ("app", "extra", "log")], ["app", "extra", "source"])
         self.assertEqual(client.zkq("get", "--directory=got", "last/unused").stdout, "extra\n")
 
+    def test_later_stage_would_write_back(self):
+        patch = "send: conf\nstages: {patch: {shell: 'printf new >conf', return: conf, write-back: false}, b: {%s}}"
+        for stage, conf in (
+            ("receive: patch, return: .", None),
+            ("after: patch, return: 'c*'", None),
+            ("after: [], return: .", "conf"),
+            ("receive: patch, return: ., write-back: false", "conf"),
+            ("receive: patch, return: copy", "conf"),
+            ("receive: patch, return: [./conf, .]", "new"),
+        ):
+            with self.subTest(stage):
+                client = self.new_client("conf")
+                text = patch % ("shell: cp conf copy, " + stage)
+                done = client.zkq("run", "--file=-", text=text, code=0 if conf else 125)
+                self.assertEqual("narrow the pattern" in done.stderr, not conf)
+                self.assertEqual(client.read("conf"), conf or "conf")
+
     def test_retry_that_adds_write_back(self):
         client = self.new_client("source", "app")
         for field, code in ("", 125), (", write-back: false", 0):
