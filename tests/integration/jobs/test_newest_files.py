@@ -113,6 +113,25 @@ class NewestFiles(unittest.TestCase):
                 for name in ("top", "other", "dir/one") if succeeds else ():
                     self.assertEqual(remote.read(name), local.read("work/" + name))
 
+    def test_new_files_beside_the_sent_ones(self):
+        """The first stage renames d/a and top, makes two new files, and is also sent VERSION."""
+        for name in "d/a", "top":
+            self.client.write(name, "")
+        first = {"send": ["d", "top", "VERSION"], "shell": "mv d/a d/b; mv top top2; touch top.key other"}
+        for patterns, second, files in (
+            (["."], {"send": "top"}, "d/b other top.key top2"),
+            (["t*", "other"], {"send": "top", "exclude": "*.key"}, "top2"),
+            (["t*", "o*", "d"], {"send": "d/a"}, "d/b"),
+            (["*/b", "top2"], {"send": ["d", "top"]}, "d/a d/b top"),
+        ):
+            stages = {
+                "first": {**first, "return": patterns},
+                "second": {**second, "after": "first", "shell": "find * -type f | sort"},
+            }
+            self.client.write("p.yaml", json.dumps({"stages": stages}))
+            job = self.client.submit("--wait", "p.yaml")
+            self.assertEqual(self.zkq("logs", job + "/second").stdout.split(), files.split(), patterns)
+
     def test_excluded_files_are_not_passed_on(self):
         self.client.write("site/page", "old\n")
         self.client.write("site/public.key", "old\n")

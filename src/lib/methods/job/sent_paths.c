@@ -105,6 +105,21 @@ sent_paths_find_owner(const struct sent_paths *sent, const char *pattern)
 	return owner;
 }
 
+bool
+sent_paths_are_exceeded(const struct sent_paths *sent, const char *pattern)
+{
+	char *normal = path_normalize(pattern);
+	bool is_wider = json_object_get(sent->parents, normal) != NULL;
+	const json_t *value;
+	const char *path;
+
+	if (strpbrk(normal, "*?["))
+		json_object_foreach (sent->tops, path, value)
+			is_wider = is_wider || fnmatch(normal, path, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+	free(normal);
+	return is_wider;
+}
+
 void
 sent_paths_clear(struct sent_paths *sent)
 {

@@ -251,26 +251,48 @@ add_entry(json_t *task)
 	return add_value(entries, json_pack("{sb sb}", "sent_only", true, "optional", true));
 }
 
+/*
+ * Adds to a set the patterns of a stage that match a sent path, and others beside it. If "gzip a" is returned by ".",
+ * the deletion of "a" must not arrive without "a.gz".
+ */
+static void
+add_wide_patterns(const struct search *search, const struct step *step, json_t *patterns)
+{
+	EACH_ITEM (item, json_object_get(step->task, "return")) {
+		const char *pattern = json_string_value(item);
+
+		if (!strchr(pattern, '{') && sent_paths_are_exceeded(&search->sent, pattern) &&
+		    !contains_string(patterns, pattern))
+			json_array_append(patterns, item);
+	}
+}
+
 /* One entry stands for all stages that are needed whole, so that a task can follow thousands. */
 static int
 add_sources(struct search *search, const struct step *later)
 {
 	struct arena arena = { 0 };
 	struct number_list whole = { 0 };
+	json_auto_t *patterns = json_array();
+	json_t *entry = NULL;
 
 	for (struct step *step = search->steps; step < later; step++) {
 		if (!step->is_earlier || !step->returns_files || step->is_received)
 			continue;
 
 		const enum reach reach = find_reach(search, step, later);
+		if (reach != REACH_NONE)
+			add_wide_patterns(search, step, patterns);
 		if (reach == REACH_COUNTERPART)
-			copy_members(add_entry(later->task), step->stage, "numbers offset");
+			copy_members(entry = add_entry(later->task), step->stage, "numbers offset");
 		if (reach == REACH_ANY)
 			EACH_NUMBER (number, get_string(step->stage, "numbers"))
 				numbers_add(&arena, &whole, number, number);
 	}
 	if (whole.text)
-		put_string(add_entry(later->task), "numbers", whole.text);
+		put_string(entry = add_entry(later->task), "numbers", whole.text);
+	if (json_array_size(patterns) > 0)
+		json_object_set(entry, "also", patterns);
 	arena_free(&arena);
 
 	if (graph_count_sources(later->task) <= SOURCES_MAX)

@@ -4,7 +4,8 @@
  *
  * An earlier stage that may return such a file, or a new one in a sent directory, becomes a source with "sent_only" in
  * "receive_stages". The worker takes only those files from it, and only from its successful members. A needless source
- * therefore costs requests, but changes no result.
+ * therefore costs requests, but changes no result. Nothing shows whether "." was sent, so a pattern that covers a sent
+ * path also brings the other written files that it covers.
  */
 #pragma once
 
