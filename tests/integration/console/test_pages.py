@@ -145,6 +145,9 @@ class Console(unittest.TestCase):
             self.assertEqual(set(lines), set(expected))
             self.check_figures(cluster, page)
 
+            # The prepared runs are older than their schedule, so the retry asks which version it is to use.
+            refusal = run_shown(cluster, lines["import-orders"]).stderr
+            lines["import-orders"] = re.search("to use the stored version: (.*)", refusal)[1]
             for name in "cert-renew", "gpu-train", "hb07", "import-orders":
                 done = run_shown(cluster, lines[name])
                 self.assertEqual(done.returncode, 0, done.stderr)

@@ -301,7 +301,7 @@ class Retry(Way):
         repaired.touch()
 
     def start(self):
-        self.id = self.zkq("retry", self.id).decode().strip()
+        self.id = self.zkq("retry", "--as-submitted", self.id).decode().strip()
 
     def finish(self):
         outcome = self.ended(self.id)

@@ -42,6 +42,7 @@ OPERANDS = {
     "limit set": ["db", "3"],
     "logs": ["DONE"],
     "migrate": ["WAITING"],
+    "notify": ["mailto:ops@example.org"],
     "prune": [],
     "queue create": ["created"],
     "queue pause": ["spare"],
@@ -185,7 +186,8 @@ class Proposals(unittest.TestCase):
                             word = operands.pop(0)
                         word = word.replace("--%s=", "--name=").replace(VALUE, "value")
                         arguments.append(word.replace("TIMES", "@yearly").replace("=TIME", "=400d"))
-                    done = self.paste(cluster, "zkq %s --timeout=1s %s" % (name, shlex.join(arguments)))
+                    safeguard = "--dry-run" if name == "notify" else "--timeout=1s"
+                    done = self.paste(cluster, "zkq %s %s %s" % (name, safeguard, shlex.join(arguments)))
                     self.assertNotEqual(done.returncode, 64, done.stderr)
                     self.assertNotIn("--help", done.stderr)
 
