@@ -3,7 +3,7 @@
  * zkq cron export: writes the schedules of a queue as YAML, and their files into a directory beside it.
  *
  * Nothing is written until every target is known to be unused, or --force is given. A written export succeeds only if
- * applying it would change nothing.
+ * applying it would change nothing. That cannot be checked for a schedule whose inherited values are left out.
  */
 #include "config.h"
 
@@ -24,13 +24,12 @@
 #include "core/util/alloc.h"
 #include "definition/text/describe.h"
 #include "definition/text/directive.h"
+#include "definition/text/inherited.h"
 #include "definition/text/yaml_text.h"
-
-/* The name of a schedule comes from the cluster, so it must not choose one of the user's own directories. */
-#define FILES_DIRECTORY "schedules.d"
 
 static bool force;
 static bool incomplete;        /* a file of a schedule was left out */
+static json_t *masked;         /* the set of the schedules with inherited variables */
 static char *path, *directory; /* the YAML file, and its directory with a final slash; NULL = standard output */
 
 static const struct option_row options[] = {
@@ -59,7 +58,7 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 				 "zkq cron export schedules.yaml",
 		    (char *)schedule);
 
-	char *target = xasprintf("%s" FILES_DIRECTORY "/%s", directory, (char *)schedule);
+	char *target = xasprintf("%s" EXPORT_DIRECTORY "/%s", directory, (char *)schedule);
 	const int code = check_unused(target);
 	free(target);
 	return code;
@@ -138,9 +137,9 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 	int fd;
 
 	if (stage)
-		target = xasprintf(FILES_DIRECTORY "/%s/stage-%s", (char *)schedule, stage);
+		target = xasprintf(EXPORT_DIRECTORY "/%s/stage-%s", (char *)schedule, stage);
 	else
-		target = xasprintf(FILES_DIRECTORY "/%s", (char *)schedule);
+		target = xasprintf(EXPORT_DIRECTORY "/%s", (char *)schedule);
 
 	int code = files_open_directory(directory, target, &fd);
 
@@ -255,7 +254,7 @@ verify_export(void)
 		    "repeat the export with --force --trust-file",
 		    path);
 
-	const int code = apply_plan(path, true, plan);
+	const int code = apply_plan(path, true, masked, plan);
 	if (code)
 		return code;
 
@@ -266,6 +265,22 @@ verify_export(void)
 			    "'zkq cron apply --dry-run %s'",
 			    get_string(step, "name"), path);
 	return 0;
+}
+
+static void
+note_masked(const char *name, const json_t *record)
+{
+	json_auto_t *shown = inherited_mask_schedule(record);
+
+	if (json_equal(shown, record))
+		return;
+	if (!masked)
+		masked = json_object();
+	put_bool(masked, name, true);
+	cli_message(
+	    "%s: only the names of the variables from --here are exported; remove those that it does not need, "
+	    "and give the others a value, or apply the file with --trust-file to copy them from your environment",
+	    name);
 }
 
 /* Adds the mapping of each existing schedule to schedules, and checks that its files have a place. Writes nothing. */
@@ -280,6 +295,8 @@ describe_schedules(json_t *existing, json_t *schedules)
 			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
 			    "%s: invalid schedule (%s); replace or remove it first", name,
 			    print_advice(get_string(item, "invalid_reason")));
+
+		note_masked(name, json_object_get(item, "schedule"));
 
 		const json_t *mapping = put_value(schedules, name, describe_listed_schedule(item));
 		json_auto_t *copy = json_deep_copy(mapping); /* visiting the files removes them */

@@ -359,7 +359,7 @@ print_definition(const json_t *task)
 		/* The arguments of a notification have the whole URL of its webhook. */
 		if (has_prefix(get_string_or(task, "command", ""), "zkq notify ") && json_object_get(shown, "argv"))
 			put_string(shown, "argv", get_string(task, "command"));
-		task_print_definition(shown);
+		task_print_definition(shown, json_object_get(task, "inherited_variables"));
 	} else {
 		print_text("About", "", task, "description");
 		print_text("Command", "", task, "command");

@@ -14,8 +14,11 @@ void print_optional(const char *prefix, const char *text);
 /* Prints a JSON value in readable form, escaped for a terminal: "1-3, SIGKILL" or "db=3, api=1". */
 void print_value(const json_t *value);
 
-/* Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. */
-void task_print_definition(const json_t *definition);
+/*
+ * Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. inherited is NULL, or has
+ * the names of the variables whose values are left out.
+ */
+void task_print_definition(const json_t *definition, const json_t *inherited);
 /* Prints only the lines about the results that retries have kept, and about the members that they have given up. */
 void task_print_retry_choices(const json_t *definition);
 /* Prints the counts, limits and unsuccessful members of a job. Does nothing for another task. */

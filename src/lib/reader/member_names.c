@@ -3,8 +3,8 @@
  * member_names.c: the names come from the table in the "lineage" of a job's entry. Unlike the stored stages, that table
  * is complete in a retry, in a large job, and after a success.
  *
- * call->jobs caches "id", "name" and "stages" under the job_lookup_key() of each job. An empty object there stands for
- * a job that could not be read, so that its other members do not cause the same reads again.
+ * call->jobs caches "id", "name", "stages" and "layers" under the job_lookup_key() of each job. An empty object there
+ * stands for a job that could not be read, so that its other members do not cause the same reads again.
  */
 #include "config.h"
 
@@ -16,6 +16,7 @@
 #include <sys/param.h>
 
 #include "codec/json_numbers.h"
+#include "definition/text/inherited.h"
 #include "lib/reader/locate.h"
 
 /* Looking up the job of a member costs a request for each later segment if that job has ended. */
@@ -111,6 +112,21 @@ names_find_job_name(const struct zkq_call *call, const struct task_id *id)
 	return get_string(json_object_get(call->jobs, job_lookup_key(id, key)), "name");
 }
 
+void
+names_describe_inherited(const struct zkq_call *call, const struct task_id *member, json_t *task)
+{
+	const json_t *definition = json_object_get(task, "task");
+	json_auto_t *layers = NULL;
+	char key[ID_MAX + 1];
+
+	if (member)
+		layers =
+		    json_incref(json_object_get(json_object_get(call->jobs, job_lookup_key(member, key)), "layers"));
+	else
+		layers = inherited_list_layers(definition);
+	json_object_set_new(task, "inherited_variables", inherited_list_names(definition, layers));
+}
+
 /* Returns the new element of call->jobs for a job or member. */
 static json_t *
 remember_job(struct zkq_call *call, const struct task_id *id)
@@ -142,6 +158,7 @@ names_load(struct zkq_call *call, const struct job_info *job, const json_t **sta
 
 	put_string(known, "id", job->name);
 	put_string(known, "name", get_string(found, "name"));
+	put_value(known, "layers", inherited_list_layers(found));
 	*stages = put_value(known, "stages", names_make_stages(found));
 	call->json_bytes += estimate_memory(known);
 	return ZKQ_OK;

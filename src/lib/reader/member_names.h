@@ -25,6 +25,8 @@ const char *names_load_for_member(struct zkq_call *call, const struct task_id *i
 const json_t *names_find(const struct zkq_call *call, const struct task_id *id);
 /* Likewise returns the name of that job, or NULL. */
 const char *names_find_job_name(const struct zkq_call *call, const struct task_id *id);
+/* Adds "inherited_variables" to a task. member is NULL, or its id as a member of a job that the call has loaded. */
+void names_describe_inherited(const struct zkq_call *call, const struct task_id *member, json_t *task);
 
 /* Returns the name of a member, in arena, or NULL if it has none or if stages is NULL. */
 const char *names_format(struct arena *arena, const json_t *stages, uint32_t number);

@@ -74,11 +74,14 @@ close_pager(struct pager *pager, int error)
 void
 describe_selected(const struct zkq_call *call, json_t *item, const struct selected *task)
 {
-	if (task->valid && describe_member(item, &task->id)) {
+	const bool is_member = task->valid && describe_member(item, &task->id);
+
+	if (is_member) {
 		names_describe(names_find(call, &task->id), item);
 		put_string(item, "job_name", names_find_job_name(call, &task->id));
 	}
 
+	names_describe_inherited(call, is_member ? &task->id : NULL, item);
 	put_string(item, "job_id", task->job_id);
 }
 

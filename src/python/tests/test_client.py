@@ -523,6 +523,12 @@ def test_members_of_retry(client):
 
 
 @pytest.mark.short
+def test_schedule_refuses_mistakes(client, name):
+    for more in {}, {"array": "1-2"}:
+        with pytest.raises(zkq.Invalid, match="whole environment"):
+            client.set_schedule(name, "never", ["true"], env=os.environ, **more)
+
+
 def test_schedules(client, name):
     schedule = client.set_schedule(name, "@yearly", ["echo", "hi"], zone="Europe/Paris", start_within="1h")
     assert (schedule.info["zone"], schedule.info["start_within_seconds"]) == ("Europe/Paris", 3600)

@@ -90,8 +90,8 @@ function storedScript(inputs, name, queue) {
 	});
 }
 
-/** The script, the sent files and the environment. */
-export function inputRows(definition, queue) {
+/** The script, the sent files and the environment. The inherited variables have only their names. */
+export function inputRows(definition, queue, inherited = []) {
 	const { argv, script, files_base64, inputs, env } = definition ?? {};
 	const isScript = ({ name }) => script && [name, './' + name].includes(argv?.[0]);
 	const stored = [inputs].flat().filter(input => typeof input?.name === 'string');
@@ -101,13 +101,15 @@ export function inputRows(definition, queue) {
 	const isStored = script && !inline?.note && !inline?.files.some(isScript);
 	const source = isStored ? storedScript(stored, argv?.[0], queue) : inline;
 	const others = [...(inline?.files ?? []), ...stored].filter(file => !isScript(file));
+	const given = Object.entries(env ?? {}).filter(([name]) => !inherited.includes(name));
 	return [
 		[
 			S.script,
 			script && (block(source?.files.findLast(isScript)?.text) || source?.note || S.scriptNotShown),
 		],
 		[S.sent, pairs(others.map(file => [file.name, bytes(Number(asText(file.size)))]))],
-		[S.environment, pairs(Object.entries(env ?? {}), '=')],
+		[S.environment, pairs(given, '=')],
+		[S.inherited, block(inherited.join(' '))],
 	];
 }
 

@@ -143,7 +143,7 @@ const memberFacts = member =>
 	member?.command &&
 	factSection(taskName(member), [
 		[T.task.command, h('code', member.command)],
-		...inputRows(member.task, member.queue),
+		...inputRows(member.task, member.queue, member.inherited_variables),
 	]);
 
 /** The result of a successful job has no definition, so only the run of a schedule can be repeated from a stage. */

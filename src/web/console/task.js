@@ -168,7 +168,7 @@ function details(task, job, stage) {
 	return facts([
 		...resultRows(task),
 		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
-		...inputRows(task.task, task.queue),
+		...inputRows(task.task, task.queue, task.inherited_variables),
 		[S.directory, code(cwd)],
 		[
 			S.needs,

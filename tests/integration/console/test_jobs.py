@@ -280,6 +280,17 @@ class Jobs(unittest.TestCase):
             take_outcome(page, "submitted.")
 
     @stories.slow
+    def test_inherited_variables(self):
+        with open_console(start) as (cluster, _, page):
+            cluster.environment["TOKEN"] = "not-for-display"
+            task, job = (
+                submit_and_wait(cluster, "--here", "-eA=given", *more, "false") for more in ([], ["--array=1"])
+            )
+            for address in "/task/" + task, "/job/" + job, "/task/%s_1" % job:
+                page.visit(address, "A=given", "Inherited variables", "TOKEN")
+                self.assertNotIn("not-for-display", page.text())
+
+    @stories.slow
     def test_nothing_to_do(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):
             pipeline = pathlib.Path(cluster.folder, "p.yaml")

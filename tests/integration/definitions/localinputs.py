@@ -56,7 +56,8 @@ def draw_case(draw):
         return options
 
     command = one_of(["script", "script", "plain", "pipeline", "pipeline with input"])
-    names = ["env-file", "stdin", "here", "env", "send"]
+    way = one_of(["Inputs of retries", "Inputs of retries", "Inputs of cron set"])
+    names = ["env-file", "stdin", *["here"] * (way == "Inputs of retries"), "env", "send"]  # a schedule refuses --here
     first = draw_options(names + ["each"] * (command in ("script", "plain")), 5)
     names += ["each"] * ("each" in first)
     if command == "plain" and not first.keys() - {"env"}:
@@ -71,7 +72,7 @@ def draw_case(draw):
         for _ in range(one_of([2, 3, 4]))
     ]
     return {
-        "way": one_of(["Inputs of retries", "Inputs of retries", "Inputs of cron set"]),
+        "way": way,
         "command": command,
         "options": first,
         "steps": steps,

@@ -149,6 +149,61 @@ class Files(unittest.TestCase):
         self.assertIn("--force", self.cron("export out/", 1).stderr)
         self.assertIn("has files", self.cron("export", 64).stderr)
 
+    def edit_record(self, name, edit):
+        path = "/zkq/queues/default/schedules/" + name
+        self.cluster.client.set(path, json.dumps(edit(json.loads(self.cluster.client.get(path)[0]))).encode())
+
+    def test_inherited_variables(self):
+        """Schedules refuse --here, and text has only the names of the variables that were inherited."""
+        self.assertIn("--chdir . -e NAME", self.cron("set s --at=never --here true", 65).stderr)
+        self.write(
+            "p.yaml", "stages: {a: {shell: exit 1, env: {A: stage}}, b: {array: 1-2, shell: 'echo $TOKEN; exit 1'}}"
+        )
+        self.cluster.environment.update(TOKEN="hidden{x", A="hidden", B="option")
+        for work, members in ("false", [""]), ("p.yaml", ["/a", "/b[1]"]):
+            task = self.cluster.zkq("submit", "--hold", "--here", "-eB", work).stdout.strip()
+            for _ in "live", "ended":
+                for member in members:
+                    text = self.cluster.zkq("show", task + member).stdout.partition("End of output")[0]
+                    self.assertRegex(text, r"Variables .*B=option.*\nInherited (?s:.*)TOKEN")
+                    self.assertNotRegex(text, "=hidden")
+                    self.assertEqual("A=stage" in text, member == "/a")
+                self.cluster.zkq("release", task)
+                self.cluster.zkq("wait", task)
+        task = self.cluster.zkq("submit", "--wait", "false").stdout.strip()
+        retry = self.cluster.zkq("retry", "--wait", "--here", task).stdout.strip()
+        self.assertRegex(self.cluster.zkq("show", retry).stdout, "Inherited (?s:.*)TOKEN")
+
+        # This gives the options that version 1.2.0 has stored for --here, and the next change applies them.
+        def inherit(record):
+            record["given"]["options"]["inherited_env"] = {"TOKEN": "hidden{x", "A": "hidden", "B": "$option"}
+            return record
+
+        self.write("own.sh", "#!/bin/sh\n#ZKQ -e A=hidden\necho $TOKEN $B\n")
+        for name, work in ("single", "./own.sh"), ("stages", "p.yaml"):
+            self.cron("set %s --at=never -e 'B=$option' %s" % (name, work))
+            self.edit_record(name, inherit)
+            self.cron("set %s --nice=1" % name)
+            self.cron("set %s %s" % (name, work))
+        self.assertEqual(self.output("single"), "hidden{x $option\n")
+        self.assertIn("env: [A=hidden, B=$$option, TOKEN]", self.sorted_variables(self.cron("show single").stdout))
+        self.assertIn("only the names", self.cron("export out/").stderr)
+        exported = (self.top / "out/schedules.yaml").read_text()
+        self.assertNotIn("hidden{", exported)
+        for variables in "A=stage, B=$$option, TOKEN", "A, B=$$option, TOKEN":
+            self.assertIn("env: [%s]" % variables, self.sorted_variables(exported))
+
+        self.assertIn("--trust-file", self.cron("apply out/schedules.yaml", 65).stderr)
+        self.assertNotIn("single", self.cron("apply --trust-file out/schedules.yaml").stdout)
+        self.write("s.yaml", "schedules: {single: {at: never, shell: a}}")
+        differences = self.cron("apply s.yaml").stdout
+        self.assertIn("- env.TOKEN: (inherited)\n", differences)
+        self.assertIn("- env.A: hidden\n", differences)
+
+    @staticmethod
+    def sorted_variables(text):
+        return re.sub(r"(?<=env: \[).*(?=\])", lambda found: ", ".join(sorted(found[0].split(", "))), text)
+
     def test_export_of_every_kind(self):
         self.write("lines.sh", "#!/bin/sh\n#ZKQ --send lib --where a --return x --each items --notify mailto:a@b.c\n")
         self.write("items", "no\n1.10\n")

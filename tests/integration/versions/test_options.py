@@ -285,6 +285,8 @@ def make_cases(old_client):
         for option, placeholder in list_options(old_client, command):
             if command in LIKE_SUBMIT and (option, placeholder) in options_of_submit:
                 continue
+            if (command, option) == ("cron set", "--here"):  # refused on purpose; see NEWS
+                continue
             value = placeholder and "=" + VALUES.get(option, VALUES.get(placeholder, "word"))
             arguments = "%s%s %s %s" % (option, value, REQUIRES.get(option, ""), ARGUMENTS[command])
             yield command, SPECIAL_CASES.get((command, option), arguments)
