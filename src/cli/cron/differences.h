@@ -13,3 +13,8 @@
  * error.
  */
 int differences_list(const char *name, const json_t *stored, const json_t *wanted, json_t *differences);
+/*
+ * Sets *checksums to the result of files_take_checksums() after it has got the files of a record, which may be NULL.
+ * Calls methods. Returns 0, or the exit code after printing an error.
+ */
+int differences_read_checksums(const char *name, const json_t *stored, json_t **checksums);

@@ -523,10 +523,19 @@ def test_members_of_retry(client):
 
 
 @pytest.mark.short
-def test_schedule_refuses_mistakes(client, name):
+def test_schedule_refuses_mistakes(client, name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "ledger").touch()
+    (tmp_path / "site").mkdir()
+    for path in "./ledger", tmp_path / "ledger":
+        with pytest.raises(zkq.Invalid, match="stored copy"):
+            client.set_schedule(name, "never", ["true"], send=path, returns="ledger")
     for more in {}, {"array": "1-2"}:
         with pytest.raises(zkq.Invalid, match="whole environment"):
             client.set_schedule(name, "never", ["true"], env=os.environ, **more)
+    schedule = client.set_schedule(name, "never", ["ls"], send=iter(["ledger", "site"]), returns=["site", "l*"])
+    assert schedule.run().wait().output() == b"ledger\nsite\n"
+    schedule.remove()
 
 
 def test_schedules(client, name):

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import datetime
+import os
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._async import operation
 from ._definition import to_item, to_list, to_request
-from ._errors import Error, Json, NotFound, check_item
+from ._errors import Error, Invalid, Json, NotFound, check_item
 from ._task import Task
 from ._zone import load_zone
 
@@ -32,6 +33,18 @@ def to_parameters(parameters: Any) -> list[Json]:
     if not isinstance(parameters, Mapping) or not all(isinstance(each, Mapping) for each in parameters.values()):
         raise TypeError(f"parameters must map names to fields, as in {{'N': {{'default': '1'}}}}: {parameters!r}")
     return [{**fields, "name": name} for name, fields in parameters.items()]
+
+
+def refuse_ledger(task: Json) -> None:
+    """Raise Invalid if a file that is sent by name is also returned, as src/cli/cron/ledger.c does."""
+    patterns = {os.path.normpath(pattern) for pattern in task.get("return", []) if isinstance(pattern, str)}
+    for path in task.get("send", []):
+        name = os.path.relpath(path)
+        if (os.path.basename(name) if name.startswith("../") else name) in patterns and os.path.isfile(path):
+            raise Invalid(
+                f"send: {path} is also returned, but each run would start from the stored copy, without the changes "
+                "of earlier runs; keep the file on shared storage and use cwd, or give the output another name"
+            )
 
 
 class Schedule:

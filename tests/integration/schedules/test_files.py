@@ -149,6 +149,48 @@ class Files(unittest.TestCase):
         self.assertIn("--force", self.cron("export out/", 1).stderr)
         self.assertIn("has files", self.cron("export", 64).stderr)
 
+    def test_returned_input(self):
+        """A schedule must not return a file that it is sent by name."""
+        refusal = "is also returned, but each run would start from the stored copy"
+        self.write("ledger", "start\n")
+        self.write("own.sh", "#!/bin/sh\n#ZKQ --send ledger --return ledger\n")
+        stages = "stages: {a: {send: ledger, return: ledger, shell: a%s}, b: {%s, shell: b}}"
+        self.write("after.yaml", stages % ("", "after: a"))
+        self.write("again.yaml", stages % ("", "receive: a, return: ledger"))
+        self.write("received.yaml", stages % ("", "receive: a"))
+        self.write("private.yaml", stages % (", write-back: false", "after: a"))
+        for work in "--send=./ledger --return=ledger true", "--send=lib/text --return=./lib/text --array=1-2 true":
+            self.assertIn(refusal, self.cron("set s --at=never " + work, 64).stderr)
+        for work in "./own.sh", "after.yaml", "again.yaml":
+            self.assertIn(refusal, self.cron("set s --at=@yearly " + work, 65).stderr)
+        self.write("sub/own", "")
+        self.write("sub/s.yaml", "schedules: {s: {at: never, send: own, return: own, shell: a}}")
+        self.assertIn(refusal, self.cron("apply sub/s.yaml", 65).stderr)
+        self.assertEqual(self.records(), {})
+
+        self.cron("set received --at=never received.yaml")
+        self.cron("set both --at=never --send=ledger after.yaml")
+        self.cron("set private --at=never private.yaml")
+        self.cron("set patterns --at=never --send=ledger --return=. --return='l*' true")
+        self.write("site/report", "of a trial\n")
+        self.cron("set dir --at=never --send=site true")
+        self.cron("set dir --return=site")
+        self.cron("set dir true")
+
+        # The other half may come from an earlier command.
+        self.cron("set sends --at=never --send=ledger true")
+        self.assertIn(refusal, self.cron("set sends --return=ledger", 64).stderr)
+        self.cron("set returns --at=never --return=ledger true")
+        self.assertIn(refusal, self.cron("set returns --send=ledger", 64).stderr)
+
+        # This is what version 1.2.0 has accepted.
+        self.cron("set old --at=never --send=ledger --return=RETURNED true")
+        self.edit_record("old", lambda record: json.loads(json.dumps(record).replace("RETURNED", "ledger")))
+        for change in "--at=@yearly", "--nice=3", "--exclude=x":
+            self.cron("set old " + change)
+        self.assertIn(refusal, self.cron("set old false", 64).stderr)
+        self.check_export()
+
     def edit_record(self, name, edit):
         path = "/zkq/queues/default/schedules/" + name
         self.cluster.client.set(path, json.dumps(edit(json.loads(self.cluster.client.get(path)[0]))).encode())

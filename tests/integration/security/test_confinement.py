@@ -253,7 +253,7 @@ class Confinement(unittest.TestCase):
             "owned",
             "--at=@yearly",
             "--send=data",
-            "--return=data",
+            "--return=dat[a]",  # a schedule cannot return a sent file by its name
             "--shell=test $OK; printf + >>data",
         )
         own.zkq(*whole)
