@@ -105,6 +105,38 @@ def merge(sources):
     return merged
 
 
+def list_indirect(task, tasks):
+    """Returns the earlier stages that are no sources of a task, but may return a file that it is sent."""
+    by_name, earlier = {one.name: one for one in tasks}, set(task.receive)
+    for one in reversed(tasks):
+        earlier.update(one.receive if one.name in earlier else ())
+    return [
+        by_name[name]
+        for name in sorted(earlier & by_name.keys() - set(task.receive))
+        if any("." in (path, pattern) or path == pattern for path in task.send for pattern in by_name[name].returns)
+    ]
+
+
+def select_newest(done, task):
+    """Returns what a task gets of such a stage. Only "." returns new files together with those of a sent directory."""
+    result = {
+        path: version
+        for path, version in done.result.items()
+        if covers(task.send, path) or (version.writes and "." in done.task.returns)
+    }
+    return done._replace(result=result)
+
+
+def undoes_mark(tasks):
+    """Returns whether a pipeline is refused because "." would write back what a marked stage returns."""
+    for task in tasks:
+        sources = [one for one in tasks if one.name in task.receive] + list_indirect(task, tasks)
+        kept_back = {pattern for one in sources if one.is_marked for pattern in one.returns}
+        if not task.is_marked and "." in task.returns and kept_back - set(task.returns):
+            return True
+    return False
+
+
 def execute(task, sent, sources, now):  # 1
     """Returns a Done, NOTHING_TO_DO, or None if the command fails."""
     given = merge(sources)
@@ -132,6 +164,7 @@ class Run:
     def __init__(self, directory, tasks, done, stored=None, keeps=False, changes_all=False):
         directory.now += 1
         self.directory, self.tasks, self.done = directory, tasks, done
+        self.stages = tasks  # these include the ones that are given up
         self.keeps, self.changes_all = keeps, changes_all
         self.before = dict(directory.files)
         self.sendable = stored or self.before
@@ -169,7 +202,8 @@ class Run:
             if task.name in self.done or not self.done.keys() >= set(needed):
                 continue
             try:
-                sources = [self.done[name] for name in needed]
+                indirect = [self.done[one.name] for one in list_indirect(task, self.stages) if one.name in self.done]
+                sources = [self.done[name] for name in needed] + [select_newest(one, task) for one in indirect]
                 done = execute(task, self.sent[task.name], sources, self.directory.now)
             except Refused as error:
                 self.refusal = str(error)

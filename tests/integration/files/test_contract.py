@@ -321,6 +321,13 @@ class Story:
             raise Wrong("get differs from the contract", files, self.model.files | writes, refusal)
 
     def play(self):
+        if contract.undoes_mark(self.tasks):
+            if "narrow the pattern" not in self.zkq("submit", *self.describe(self.tasks)).stderr:
+                raise Wrong("a pipeline that would undo its write-back: false is not refused")
+            # The story continues as the refusal proposes.
+            self.trial.note("named as well")
+            named = [".", "in", "out"]
+            self.tasks = [task._replace(returns=named) if "." in task.returns else task for task in self.tasks]
         if self.case["yesterday"]:
             self.run(self.tasks)
             self.done.clear()
