@@ -239,7 +239,7 @@ CASES = {
         plain=(Conflict, {}), command={"forced": (TaskFailed, {"a": "1"})},
     ),
     "a stage deletes a file that was not sent": pipeline(
-        "echo mine >m", stage("touch m", "m", write_back=False), stage("mv m end", ".", receive=["a"]),
+        "echo mine >m", stage("touch m", ".", write_back=False), stage("mv m end", ".", receive=["a"]),
         plain=(OK, {"end": ""}),
     ),
     "a stage deletes a copy of your file": pipeline(

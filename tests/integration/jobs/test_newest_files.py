@@ -190,6 +190,12 @@ class NewestFiles(unittest.TestCase):
         self.zkq("wait", job + "/report")
         self.assertEqual(self.client.read("seen"), "1.0\n")
 
+    def test_final_stages_do_not_depend_on_each_other(self):
+        stage = {"command": "true", "return": "VERSION"}
+        stages = {"a": stage, "b": {**stage, "final": True}, "c": {**stage, "final": True}}
+        self.client.write("p.yaml", json.dumps({"send": "VERSION", "stages": stages}))
+        self.assertEqual(self.sources("p.yaml"), ["1"])
+
     def test_too_many_sources(self):
         stages = {name: {"array": "1-50001", "command": "true", "return": "VERSION"} for name in "ab"}
         stages["c"] = {"after": ["a", "b"], "command": "true"}

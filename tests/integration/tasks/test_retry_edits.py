@@ -98,7 +98,9 @@ class RetryEdits(unittest.TestCase):
         self.run_cases(self.several_tasks, self.many_tasks, self.skipped_tasks, self.schedules, self.own_results)
 
     def test_second_correction(self):
-        self.run_cases(self.second_send, self.second_file_of_a_schedule, self.edited_file_of_variables)
+        self.run_cases(
+            self.second_send, self.second_file_of_a_schedule, self.edited_file_of_variables, self.job_without_paths
+        )
 
     def test_redirection(self):
         self.run_cases(self.redirected_files, self.input_of_a_loop)
@@ -154,6 +156,25 @@ class RetryEdits(unittest.TestCase):
             user.sh("zkq cron set levels " + options)
             self.assertEqual(user.sh("zkq cron run -f levels").stdout, value + "\n", options)
             self.assertIn(" A: %s\n" % value, user.sh("zkq cron export --force s.yaml && cat s.yaml").stdout)
+
+    def job_without_paths(self, user):
+        """The stages differ in B, so its former values are not kept."""
+        for name, text in ("a.env", "A=file\nC=file\n"), ("b.env", "B=file\n"), ("d.env", "D=file\n"), ("new", ""):
+            user.write(name, text)
+        tasks = [
+            {"label": label, "command": "echo $A $B ${C-unset}; false", "shell": True, "env": {"A": "a", "B": label}}
+            for label in "xy"
+        ]
+        with contextlib.closing(taskfields.Interfaces(self.cluster)) as interfaces:
+            job = interfaces.client.graph(tasks, files={"old": b""}).wait(120).id
+        self.assertIn("it would lose old,", user.sh("zkq retry --send new " + job, 1).stderr)
+        user.sh("zkq retry --wait --env-file a.env " + job, 1)
+        self.assertEqual(
+            user.sh("zkq retry --wait --env-file b.env last >/dev/null; zkq logs last/x").stdout, "a file unset\n"
+        )
+        self.assertIn("add -e B=VALUE", user.sh("zkq retry --env-file d.env last", None).stderr)
+        user.sh("zkq retry --wait --env-file d.env -e B=b last", 1)
+        self.assertEqual(user.sh("zkq logs last/y").stdout, "a b unset\n")
 
     def edited_file_of_variables(self, user):
         user.write("job.sh", "#!/bin/sh\necho ${A-unset}; false\n")
