@@ -72,7 +72,8 @@ ping_once(struct zkq_call *call)
 		return ZKQ_ENOAUTH;
 	put_real(call->reply, "round_trip_ms", loop_precise_ms() - sent_ms);
 	error = describe_dispatchers(call, &dispatchers);
-	if (error == ZKQ_ENOTREE)
+	/* A missing tree is an answer, but the root may only now have turned out to be another application's. */
+	if (error == ZKQ_ENOTREE && !call_refuses_root(call))
 		error = ZKQ_OK;
 	if (error == ZKQ_OK)
 		describe_cluster(call, root->rc == RC_OK, queues->child_count, dispatchers);
