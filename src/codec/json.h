@@ -67,7 +67,7 @@ struct task_spec {
 	bool noop;
 	bool shell;                 /* argv holds the task's shell text and its arguments; see shell_text.h */
 	bool expand_variables;      /* some fields contain references to variables; see template_expand_variables() */
-	const char *cwd;            /* absolute path; NULL = the worker's default */
+	const char *cwd;            /* an absolute path or TASK_DEFAULT_DIRECTORY; NULL = unset */
 	const char *const *env;     /* NULL-terminated "NAME=VALUE"; NULL = none */
 	const char *const *secrets; /* NULL-terminated names, sorted and unique after decoding; NULL = none */
 	const char *input;          /* standard input, any bytes; NULL = empty */
@@ -163,7 +163,7 @@ const char *task_find_person(const struct json_t *task);
 const char *task_return_error(struct arena *arena, const char *pattern);
 /*
  * Sets files to the paths, in arena, to which an attempt of a valid task writes its standard output and standard error;
- * NULL = the stream is not redirected. A path is relative only if the task has no cwd and directory is NULL.
+ * NULL = the stream is not redirected. directory is the working directory, or NULL for the task's cwd, if it has one.
  */
 void task_output_files(struct arena *arena, const struct task_spec *spec, const struct task_id *id, uint32_t attempt,
     const char *directory, const char *files[2]);
@@ -204,6 +204,13 @@ const char *task_text_for_retry(struct arena *arena, const char *text, size_t le
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 /* Returns whether files are sent with the task, inline or as inputs. */
 bool task_has_files(const struct task_spec *spec);
+/*
+ * Returns whether a task is a stage without files or cwd, which starts in an empty scratch directory. A stage is a
+ * member that has a label, waits for other members, or is final.
+ */
+bool task_starts_empty(const struct task_spec *spec);
+/* Returns the borrowed cwd of a task, or NULL if that is absent or TASK_DEFAULT_DIRECTORY. */
+const char *task_own_directory(const struct task_spec *spec);
 /*
  * Removes the archives from each object within value that has a files_digest, so that tasks, jobs and schedules can be
  * compared without the modification times of their files.

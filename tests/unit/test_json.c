@@ -1395,7 +1395,7 @@ START_TEST(bad_tasks)
 		{ "{\"argv\":[\"a\"],\"name\":7}", "name: must be a string" },
 		{ "{\"argv\":[\"a\"],\"name\":\"a\\nb\"}", NULL },
 		{ "{\"argv\":[\"a\"],\"name\":\"\\u0085\"}", NULL },
-		{ "{\"argv\":[\"a\"],\"cwd\":\"tmp\"}", "cwd: must be an absolute path of at most 4095 bytes" },
+		{ "{\"argv\":[\"a\"],\"cwd\":\"tmp\"}", "cwd: must be an absolute path of at most 4095 bytes, or ~" },
 		{ "{\"argv\":[\"a\"],\"env\":[]}", "env: must be an object of strings" },
 		{ "{\"argv\":[\"a\"],\"env\":{\"A\":1}}", "env: must be an object of strings; A is not a string" },
 		{ "{\"argv\":[\"a\"],\"env\":{\"\":\"\"}}", NULL },

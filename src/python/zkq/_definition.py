@@ -224,7 +224,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     separate_inherited(task)
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
     _add_default_files(task, inherited)
-    if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
+    if isinstance(task.get("cwd"), str) and task["cwd"] != "~" and not os.path.isabs(task["cwd"]):
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
         task["mem"] = _to_size(task["mem"])

@@ -35,7 +35,7 @@ struct path_check {
 static bool
 is_private(const struct task_spec *spec, const char *path)
 {
-	return path[0] != '/' && spec->returns;
+	return path[0] != '/' && spec->returns && !spec->cwd;
 }
 
 static const char *

@@ -889,7 +889,7 @@ check_blocked_start(struct attempt *attempt)
 
 	if (error->error || clock_boot_seconds() <= attempt->main.started + CHDIR_MAX_S)
 		return;
-	if (error->stage == SPAWN_CHDIR && !attempt->spec.cwd)
+	if (error->stage == SPAWN_CHDIR && !task_own_directory(&attempt->spec))
 		attempt_stop(attempt, STATE_LOST, END_SPAWN_FAILED, 0);
 	else if (error->stage == SPAWN_CHDIR || error->stage == SPAWN_OUTPUT)
 		attempt_stop(attempt, STATE_LOST, END_UNAVAILABLE, 0);

@@ -138,6 +138,7 @@ struct attempt {
 	struct staging *staging;             /* NULL unless UNPACKING */
 	struct transfer *transfer;           /* NULL unless PACKING */
 	struct upload *upload;               /* NULL unless UPLOADING */
+	const char *working_directory;       /* in spec_arena; set when the process is started */
 	const char *output_files[2];         /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
 	char *message;                       /* the last progress message; NULL = none */
 	char *tail;                          /* the last bytes of output, which outcome.tail points to; NULL = none */

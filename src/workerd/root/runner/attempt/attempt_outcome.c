@@ -65,7 +65,7 @@ attempt_outcome_is_refusal(const struct attempt *attempt)
 static enum end_reason
 classify_spawn_error(const struct attempt *attempt, const struct spawn_error *error)
 {
-	if (error->stage == SPAWN_SETUP || (error->stage == SPAWN_CHDIR && !attempt->spec.cwd))
+	if (error->stage == SPAWN_SETUP || (error->stage == SPAWN_CHDIR && !task_own_directory(&attempt->spec)))
 		return END_SPAWN_FAILED;
 	switch (error->error) {
 	case EAGAIN:

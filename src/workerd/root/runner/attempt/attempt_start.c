@@ -35,12 +35,6 @@
 #include "workerd/root/runner/attempt/watchdog_client.h"
 #include "workerd/root/user_lookup/users.h"
 
-static const char *
-working_directory(const struct attempt *attempt)
-{
-	return attempt->spec.cwd ? attempt->spec.cwd : task_io_setup(attempt->io)->directory;
-}
-
 static mode_t
 umask_of(const struct task_spec *spec)
 {
@@ -187,7 +181,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		    "one of its secrets is not configured for its queue on this worker");
 		return false;
 	}
-	if (task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd)) {
+	if (task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd) || task_starts_empty(spec)) {
 		char key[SHA256_TEXT_SIZE];
 
 		compute_key(spec, attempt->claim.seg, key);
@@ -268,7 +262,7 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		.kind = TRANSFER_COLLECT,
 		.queue = attempt->claim.queue,
 		.confinement = &attempt->confinement,
-		.directory = patterns ? working_directory(attempt) : "/",
+		.directory = patterns ? attempt->working_directory : "/",
 		.scratch_directory = task_io_setup(attempt->io)->directory,
 		.fds = { [TRANSFER_FEED] = stager_fd,
 		    [TRANSFER_FILE] = task_io_setup(attempt->io)->archive_fd,
@@ -363,7 +357,7 @@ apply_features(struct attempt *attempt, struct spawn *request)
 static void
 choose_directory(const struct attempt *attempt, const struct user *user, struct spawn *request)
 {
-	request->cwd = working_directory(attempt);
+	request->cwd = attempt->spec.cwd ? task_own_directory(&attempt->spec) : task_io_setup(attempt->io)->directory;
 	if (request->cwd)
 		return;
 	if (attempt->host->work_dir[0]) {
@@ -489,6 +483,7 @@ attempt_start_process(struct attempt *attempt)
 		return false;
 	}
 	choose_directory(attempt, user, &request);
+	attempt->working_directory = arena_string(&attempt->spec_arena, request.cwd);
 	choose_output_files(attempt, &request);
 	const bool started = confine_process(attempt, &request) && spawn_watched(attempt, &request);
 	close(request.in);
