@@ -26,7 +26,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define FIRST_USER_VARIABLE 3 /* index of the first inherited variable that is taken from the task's user */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (23 + RESOURCES_MAX)
+#define OWN_COUNT (24 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -119,6 +119,8 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		list[count++] = arena_printf(arena, "ZKQ_JOB_SIZE=%d", spec->job_size);
 	if (spec->final)
 		list[count++] = arena_printf(arena, "ZKQ_JOB_FAILED=%d", claim->job_failed);
+	if (spec->by)
+		list[count++] = arena_printf(arena, "ZKQ_SUBMITTER=%s", spec->person ? spec->person : spec->by);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
 		list[count++] = arena_printf(arena, "ZKQ_MISSED=%lld", (long long)spec->missed);
