@@ -138,6 +138,18 @@ class Search(Case):
         self.assertEqual(self.zkq("status", "--outcome", "backup", code=69).stdout, "")
         self.assertRegex(self.zkq("status", "backup").stderr, "warning: .*cannot read the history")
 
+    def test_schedule_without_runs(self):
+        """The schedule has been removed and set again, so its table is empty."""
+        self.zkq("cron", "set", "nightly", "--at=never", "true")
+        self.plant_old_tasks()
+        self.check("status nightly", [DONE])
+        self.plant("902/%s.0" % day(50), make_line("default.902.cccccccccccc", day(50), name="x", schedule="older"))
+        self.zkq("cron", "set", "older", "--at=never", "true")
+        historyfiles.run_pass(self.cluster)
+        self.assertRegex(self.zkq("status", "older", code=1).stderr, "last 30 days; add --history")
+        for option in "--history", "--since=60d":
+            self.check("status older " + option, ["default.902.cccccccccccc"])
+
     def test_names_in_other_queues(self):
         """Only the queue default has records."""
         self.zkq("queue", "create", "plain")
