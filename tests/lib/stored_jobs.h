@@ -39,7 +39,7 @@
 #define SUCCEEDED "a later run with the same values has succeeded"
 #define STARTED_AGAIN "retry that run instead"
 #define FORGOTTEN "has had too many runs since"
-#define INCOMPARABLE "the job's parameters or times have changed"
+#define INCOMPARABLE "the job's parameters, times or overlap have changed"
 #define REMOVED "has been removed since"
 
 extern const char *const forms[2]; /* TASK and STAGES */

@@ -19,6 +19,7 @@
 #include <utlist.h>
 
 #include "core/leader/txn.h"
+#include "core/model/drain_tag.h"
 #include "core/model/key_role.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -299,6 +300,16 @@ drain_for_task(struct dispatcher *d, struct worker *worker, struct task *task, c
 		return false;
 	if (task_id_is(&drain->task, task->segment->queue->name, task->segment->seg, task->token))
 		return true;
+	/* This run has the turn of its stored job, so a retry of the failed run would wait for it forever. */
+	if (drain->failed && strcmp(drain->tag, tag) != 0 && drain_tag_has_same_task(drain->tag, tag)) {
+		task_end(d->tree, task, STATE_LOST,
+		    arena_printf(&d->plan->arena,
+			"not started: worker %s stays drained, because a run with other values has failed there; "
+			"retry that run, or resume the worker",
+			worker->name));
+		plan_wake(d->plan, d->now_ms);
+		return false;
+	}
 	const bool takes_over = drain->failed && strcmp(drain->tag, tag) == 0 && has_same_key(worker);
 	if (authorize_drain(d, worker, task) && may_begin && task->segment->queue->ready &&
 	    !task->segment->queue->paused && !task->segment->queue->invalid &&

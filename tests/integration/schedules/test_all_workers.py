@@ -113,6 +113,32 @@ class Failures(unittest.TestCase):
             self.assertEqual(team.ledger(), ["w1 api", "w2 api new"])
             self.assertNotIn("drain", team.zkq("worker", "list").stdout.lower())
 
+    def test_only_the_same_values_end_a_drain(self):
+        parameters = {**RESTART["parameters"], "NOTE": {"default": "", "comment": True}}
+        shell = 'while test -e "$DIR/hold"; do sleep 0.05; done; ' + RESTART["shell"]
+        with start_team() as team:
+
+            def is_drained():
+                return "drain" in team.zkq("worker", "list").stdout.lower()
+
+            team.apply(restart={**RESTART, "drained": "true", "parameters": parameters, "shell": shell})
+            with team.marker("w1"):
+                with team.marker("hold"):
+                    failed = team.start("restart", "--on=w1", SERVICE="web")
+                    team.cluster.wait(is_drained, DEADLINE_S, "the worker is drained")
+                    waiting = team.start("restart", "--on=w1", SERVICE="api")
+                team.zkq("wait", failed, code=1)
+            self.assertNotEqual(team.zkq("wait", waiting, code=None).returncode, 0)
+            self.assertIn("other values has failed", team.zkq("show", waiting + "[1]").stdout)
+            self.assertIn("stays drained", team.refusal("cron", "run", "restart", "--on=w1"))
+            self.assertEqual((team.ledger(), is_drained()), ([], True))
+
+            team.start("restart", "--wait", "--on=w1", SERVICE="web", NOTE="repaired")
+            team.cluster.wait(lambda: not is_drained(), DEADLINE_S, "the same values have ended the drain")
+            team.zkq("retry", "--wait", "-eSERVICE=api", self.fail_on(team, "w1", "--on=w1", SERVICE="web"))
+            team.cluster.wait(lambda: not is_drained(), DEADLINE_S, "the retry has ended the drain")
+            self.assertEqual(team.ledger(), ["w1 web", "w1 api"])
+
     def test_other_workers_are_other_work(self):
         with start_team(3) as team:
             team.apply(restart=RESTART)

@@ -19,7 +19,7 @@ struct all_workers_job
 all_workers_of_record(const char *queue, const char *name, const struct rec_schedule *record)
 {
 	assert(record->all_workers);
-	return (struct all_workers_job){ queue, name, record->task.text, record->all_workers };
+	return (struct all_workers_job){ queue, name, record->task.text, record->all_workers, WORKERS_ANY_VALUES };
 }
 
 /* Sets *request to a new job in the form that job.submit takes, with its layers collected. */
@@ -52,7 +52,7 @@ all_workers_list(struct zkq_call *call, const struct all_workers_job *job)
 
 	if (error != ZKQ_OK)
 		return error;
-	return job_list_workers(call, job->queue, request);
+	return job_list_workers(call, job->queue, request, job->values);
 }
 
 int
@@ -64,7 +64,7 @@ all_workers_make_job(struct zkq_call *call, const struct all_workers_job *job, j
 
 	*numbered = NULL;
 	if (error == ZKQ_OK)
-		error = job_expand_workers(call, job->queue, request, tasks);
+		error = job_expand_workers(call, job->queue, request, tasks, job->values);
 	if (error != ZKQ_OK)
 		return error;
 	return stages_number_job(call, job->queue, job->name, request, &plan, numbered);
@@ -119,6 +119,12 @@ add_worker(struct zkq_call *call, const char *job_name, const json_t *worker, js
 
 		put_string(warning, "code", "WorkerDown");
 		put_format(warning, "message", "worker %s is down, so the run fails unless it returns in time", name);
+	} else if (has_string(worker, "reason", "draining") && get_string(worker, "detail")) {
+		return reject_workers(call, job_name,
+		    arena_printf(&call->arena,
+			"worker %s stays drained, because %s; repeat that run with its values, retry it, resume the "
+			"worker, or name only the others",
+			name, get_string(worker, "detail")));
 	} else if (!get_bool(worker, "available")) {
 		return reject_workers(call, job_name,
 		    arena_printf(&call->arena, "worker %s is %s; wait until it is available, or name only the others",

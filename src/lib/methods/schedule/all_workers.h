@@ -15,6 +15,7 @@ struct all_workers_job {
 	const char *queue, *name;
 	const char *task;     /* JSON, with the name, the description and the hooks of the job */
 	const char *settings; /* JSON; see rec_schedule.all_workers */
+	int64_t values;       /* as for job_list_workers() */
 };
 
 /* Returns a view of a record that has the member all_workers. It borrows all three arguments. */
