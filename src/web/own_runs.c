@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "io/clock.h"
 #include "web/handlers.h"
 #include "web/start.h"
 
@@ -14,6 +15,8 @@
 /* The name of a member can be that of its program, which is a part of the definition. */
 #define MEMBER_FIELDS "member member_name state worker started ended exit"
 #define RUNS_SHOWN 20
+/* Most users have fewer runs than that, so only this limit ends the search of the history. */
+#define RUNS_AGE_MAX_MS (30 * INT64_C(86400000))
 #define MEMBERS_SHOWN 1000
 /* Bounds the cost of a list for a user who has few runs in a busy queue. The history allows 50 times as many. */
 #define EXAMINED_MAX 20000
@@ -202,6 +205,7 @@ on_runs(struct exchange *exchange, json_t *reply)
 	struct run_page *page = create_page(exchange, json_pack("{ss s[]}", "schema", "zkq.start.runs/1", "items"));
 	json_t *runs = json_object_get(page->body, "items");
 
+	copy_members(page->body, exchange->parameters, "since");
 	EACH_ITEM (task, json_object_get(reply, "items"))
 		if (is_own_run(exchange, task))
 			describe_run(exchange, add_value(runs, json_object()), task);
@@ -216,7 +220,8 @@ serve_own_runs(struct exchange *exchange)
 	json_t *request = json_pack("{ss sb ss si si}", "scope", "all", "earlier_tries", true, "auto_history",
 	    "optional", "count", RUNS_SHOWN, "max_examined", EXAMINED_MAX);
 
-	put_string(request, "queue", get_string(exchange->parameters, "queue"));
+	put_time(exchange->parameters, "since", clock_wall_ms() - RUNS_AGE_MAX_MS);
+	copy_members(request, exchange->parameters, "queue since");
 	put_string(request, "schedule", get_string(exchange->parameters, "name"));
 	put_string(request, "submitter", exchange->user->submitter);
 	exchange_call(exchange, "task.list", request, on_runs);

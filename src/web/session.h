@@ -12,7 +12,10 @@ struct identity {
 	const char *keys;  /* as zkq_options.auth: NULL = the server's own access keys, "" = none */
 	const char *by;    /* recorded as the submitter */
 	const char *owner; /* whose share of the limits is used (io/share.h); NULL = unrestricted */
-	/* the first verified access key, as an item of admin.keys with the "names" of all; NULL for the link's keys */
+	/*
+	 * The first verified access key, as an item of admin.keys, with the "names" of all and with "has_admin". NULL
+	 * for the link's keys.
+	 */
 	const json_t *key;
 	int flags;     /* added to zkq_options.flags */
 	bool reserved; /* there is a fixed number of such identities, so --max-sessions does not count them */
@@ -49,5 +52,7 @@ void session_pause(struct session *session, struct zkq_call *call, bool paused);
 
 /* Sets the function to call when a session in use has no valid access key left. Required before session_open(). */
 void sessions_on_revoked(void (*callback)(struct session *session));
+/* Passes find to zkq_reuse_acl_probe() for each session that is opened later. */
+void sessions_reuse_acl_probe(const char *(*find)(void));
 /* Closes all sessions, which runs the callbacks of their calls. For the end of the program. */
 void sessions_close(void);

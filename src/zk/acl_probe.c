@@ -28,6 +28,7 @@ static const enum zk_request_kind requests[PROBE_REQUESTS] = { REQ_ACL, REQ_GET,
 enum verdict {
 	VERDICT_PENDING,
 	VERDICT_NO_EVIDENCE,
+	VERDICT_FOLLOWS_ACLS,
 	VERDICT_IGNORES_ACLS
 };
 
@@ -58,8 +59,10 @@ on_reply(void *context, uint64_t index, const struct raw_reply *reply)
 
 	if (probe->verdict != VERDICT_PENDING)
 		return;
-	if (reply->rc != RC_OK || (requests[index] == REQ_ACL && !needs_credentials(reply)))
-		probe->verdict = VERDICT_NO_EVIDENCE;
+	if (reply->rc != RC_OK)
+		probe->verdict = reply->rc == RC_NOAUTH ? VERDICT_FOLLOWS_ACLS : VERDICT_NO_EVIDENCE;
+	else if (requests[index] == REQ_ACL && !needs_credentials(reply))
+		probe->verdict = VERDICT_FOLLOWS_ACLS;
 	else if (++probe->replies == PROBE_REQUESTS)
 		probe->verdict = VERDICT_IGNORES_ACLS;
 }
@@ -137,11 +140,10 @@ name_server(const char *names, const char *address)
 }
 
 /* addresses and names come from resolve_hosts(). Modifies addresses. */
-static char *
-probe_addresses(char *addresses, const char *names, const char *path)
+static void
+probe_addresses(char *addresses, const char *names, const char *path, acl_answer_fn *on_answer, void *context)
 {
 	size_t room = 1;
-	char *found = NULL;
 	int count = 0;
 
 	for (const char *at = addresses; *at; at++)
@@ -154,25 +156,47 @@ probe_addresses(char *addresses, const char *names, const char *path)
 			start_probe(&probes[count++], address, path);
 	await_verdicts(probes, count);
 	for (int i = 0; i < count; i++) {
-		if (probes[i].verdict == VERDICT_IGNORES_ACLS && !found)
-			found = name_server(names, probes[i].address);
+		const enum verdict verdict = probes[i].verdict;
+		char *name = name_server(names, probes[i].address);
+
+		if (verdict == VERDICT_FOLLOWS_ACLS || verdict == VERDICT_IGNORES_ACLS)
+			on_answer(context, probes[i].address, name, verdict == VERDICT_IGNORES_ACLS);
+		free(name);
 		zk_free(probes[i].zk);
 	}
 	free(probes);
-	return found;
 }
 
-char *
-acl_probe_servers(const char *hosts, const char *root)
+void
+acl_probe_each(const char *hosts, const char *root, acl_answer_fn *on_answer, void *context)
 {
 	const char *why;
 	char *names = NULL;
 	char *addresses = resolve_hosts(hosts, &names, &why);
 	char *path = xasprintf("%s/" PROBED_CHILD, root);
-	char *found = addresses ? probe_addresses(addresses, names, path) : NULL;
 
+	if (addresses)
+		probe_addresses(addresses, names, path, on_answer, context);
 	free(path);
 	free(addresses);
 	free(names);
+}
+
+static void
+keep_first_offender(void *context, const char *address, const char *name, bool ignores_acls)
+{
+	char **found = context;
+
+	(void)address;
+	if (ignores_acls && !*found)
+		*found = xstrdup(name);
+}
+
+char *
+acl_probe_servers(const char *hosts, const char *root)
+{
+	char *found = NULL;
+
+	acl_probe_each(hosts, root, keep_first_offender, &found);
 	return found;
 }

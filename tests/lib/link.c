@@ -289,6 +289,12 @@ acl_probe_servers(const char *hosts, const char *root)
 	return NULL;
 }
 
+void
+acl_probe_each(const char *hosts, const char *root, acl_answer_fn *on_answer, void *context)
+{
+	(void)hosts, (void)root, (void)on_answer, (void)context;
+}
+
 int other_format;
 
 enum zk_root

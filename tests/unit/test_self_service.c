@@ -426,6 +426,24 @@ START_TEST(later_start_time_stays)
 }
 END_TEST
 
+START_TEST(withdrawal_outlasts_its_client)
+{
+	serve_withdraw(create_request(""));
+	connection->gone(pending.context);
+	answer("task.get", ITEM(OWN "," JOB));
+	answer("task.update", ITEM("'changed':true"));
+	answer("task.get", WAITING_MEMBERS);
+	answer("task.get", WAITING_MEMBERS);
+	answer("task.get", ITEM(OWN "," JOB "," DELAYED));
+	answer("task.cancel", _i ? FAILURE("Unreachable") : ITEM("'changed':true"));
+	ck_assert_int_eq(status, 0);
+
+	request_start(""); /* the change has ended */
+	answer("schedule.run", "'id':'" RUN "'");
+	expect_status(201, NULL);
+}
+END_TEST
+
 START_TEST(one_change_at_a_time)
 {
 	request_start("");
@@ -470,7 +488,9 @@ START_TEST(list_that_may_lack_runs_is_incomplete)
 		add_value(ensure_array(list, "items"), parse_members(OWN));
 	serve_own_runs(create_request(""));
 	expect_members(pending.request, "'queue':'render','schedule':'refund','submitter':'anna (self-service)'");
+	expect_members(pending.request, "'since':'2026-12-16T08:00:00.000Z'");
 	answer_json("task.list", list);
+	expect_members(response, "'since':'2026-12-16T08:00:00.000Z'");
 	expect_members(response, lists[_i].members);
 	ck_assert_int_eq(json_array_size(json_object_get(response, "items")), lists[_i].count);
 }
@@ -656,6 +676,7 @@ main(void)
 	tcase_add_loop_test(tcase, refusal_in_step_4, 0, COUNT(step_4_refusals));
 	tcase_add_loop_test(tcase, only_a_confirmed_cancellation_is_a_withdrawal, 0, COUNT(cancellations));
 	tcase_add_test(tcase, later_start_time_stays);
+	tcase_add_loop_test(tcase, withdrawal_outlasts_its_client, 0, 2);
 	tcase_add_test(tcase, one_change_at_a_time);
 	tcase_add_loop_test(tcase, list_that_may_lack_runs_is_incomplete, 0, COUNT(lists));
 	tcase_add_loop_test(tcase, description_of_a_run, 0, COUNT(descriptions));

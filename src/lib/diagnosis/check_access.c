@@ -128,7 +128,7 @@ check_trust(const struct checker *checker)
 	if (facts->server_without_acls)
 		REPORT(checker, LEVEL_ERROR, "AclsIgnored", "{server}",
 		    "ignores ACLs (skipACL), so any client can run commands on the workers; "
-		    "daemons start only with --open",
+		    "daemons start only with --open, and zkq-web serves only the admin key by default",
 		    "remove skipACL from zoo.cfg and from the Java options of every server, and restart them",
 		    .values = { TEXT("server", facts->server_without_acls) });
 	if (facts->trust == TREE_FOREIGN)

@@ -125,6 +125,35 @@ class Service(SelfServiceCase):
         for arguments in ["status"], ["cron", "run", "refund", "-eORDER=200003"], ["run", "true"]:
             self.assertRegex(self.run_as("anna", *arguments, code=None), "page /start .* curl")
 
+    def test_task_knows_its_submitter(self):
+        script = 'echo "${ZKQ_SUBMITTER-nobody}" >>%s; false'
+        with self.serve_jobs() as cluster:
+
+            def log(name):
+                return script % (cluster.folder + "/" + name)
+
+            def logged(name, count):
+                path = pathlib.Path(cluster.folder, name)
+                cluster.wait(lambda: path.exists() and len(path.read_text().split("\n")) > count, DEADLINE_S, name)
+                return path.read_text().splitlines()[:count]
+
+            self.store(
+                s_task={"shell": log("task"), "on-fail": log("hook")},
+                s_job={"stages": {"a": {"shell": log("job")}}},
+                s_each={"all-workers": "true", "shell": log("each")},
+            )
+            for name, workers in ("task", None), ("job", None), ("each", ["w1"]):
+                retry = self.retry(self.finish_job("anna", "s-" + name, workers))
+                self.zkq(None, "retry", "--wait", retry, code=1)
+                (submitter,) = [one["submitter"] for one in self.list_tasks(schedule="s-" + name)[:1]]
+                self.assertEqual(logged(name, 3), ["anna", "bob", submitter])
+            self.run_as("alice", "submit", "-Qrender", "--array=1-2", "--shell", log("array"))
+            self.assertEqual(logged("array", 2), ["alice@example.org"] * 2)
+            self.assertEqual(logged("hook", 1), ["nobody"])
+            self.run_as("bob", "cron", "set", "-Qrender", "tick", "--every=1s", "--shell", log("tick"))
+            self.run_as("bob", "cron", "set", "-Qrender", "tock", "--every=1s", "--array=1-2", "--shell", log("tock"))
+            self.assertEqual(logged("tick", 1) + logged("tock", 1), ["nobody"] * 2)
+
     def test_retries_and_history(self):
         """The user sees only the state of the team's latest retry, also after the results have left ZooKeeper."""
         script = 'echo "n=$N x=$X"; test "$X" = good-%s' % SECRET
@@ -648,3 +677,29 @@ class Attacks(SelfServiceCase):
         self.assertIn("ask the team", shown["message"])
         logged = "user anna: POST %s: %s: %s" % (job_path("s-large"), real["code"], real["message"])
         self.cluster.wait(lambda: logged in self.web.log(), DEADLINE_S, "the log has the reason")
+
+
+@stories.direct
+class Lists(SelfServiceCase):
+    def begin(self, *keys, **options):
+        return super().begin(*keys, own_server=True, **options)
+
+    def test_lists_use_the_cache_and_show_a_new_run(self):
+        results = 500
+        with self.serve_jobs() as cluster:
+
+            def count_requests():
+                return int(re.search(r"Received: (\d+)", cluster.ensemble.servers[0].ask("srvr"))[1])
+
+            tasks = self.ask("bob", "/v1/task.submit", {"queue": "render", "tasks": [{"noop": True}] * results})
+            self.run_as("bob", "wait", *(task["id"] for task in tasks["items"]))
+            self.list_runs("wide", "refund")
+            before = count_requests()
+            for _ in range(8):
+                self.assertEqual(self.list_runs("wide", "refund"), {})
+            self.assertLess(count_requests() - before, results)
+
+            for order in range(400000, 400005):
+                run = self.start_job("anna", "refund", ORDER=str(order))
+                self.assertIn(run, self.list_runs("anna", "refund"))
+                self.assertEqual(self.ask("anna", job_path("refund", "runs", run))["id"], run)

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """zkq-web on a Unix socket, whose place no other user can take, and the checks of its configuration."""
+import http.client
 import os
+import re
 import socket
 import stat
+import subprocess
 
 from harness import stories
 from harness.usersfile import UsersCase, replace_file
@@ -47,6 +50,32 @@ class Socket(UsersCase):
             session = self.web.sign_in(self.tokens["bob"])
             self.restart_on_socket(path)
             self.web("GET", "/v1/tasks", **session)
+
+    def test_inherited_socket(self):
+        """The server uses the socket only if it has the configured address."""
+        script = 'exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"'
+        with self.begin() as cluster, socket.create_server(("127.0.0.1", 0)) as held:
+            port = held.getsockname()[1]
+            address = "127.0.0.1:%d" % port
+            for given, printed in (address, address), (":%d" % port, "0.0.0.0:%d" % port), ("unix:/a/b", "unix:/a/b"):
+                options = "--http-address=" + given, "--behind-proxy", "--allow-host=zkq.example.org"
+                self.assertEqual(self.zkq(None, "web", "--print-address", *options), printed + "\n")
+
+            for configured in address, "127.0.0.1:0":
+                command = ["sh", "-c", script, "sh", *cluster.program("zkq-web"), "--http-address=" + configured]
+                environment = dict(cluster.environment, XDG_STATE_HOME=cluster.folder)
+                options = {"stdin": held, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE, "text": True}
+                with subprocess.Popen(command, env=environment, **options) as server:
+                    try:
+                        lines = [server.stderr.readline() for _ in range(1 if configured == address else 2)]
+                        own_port = int(re.search(r"listening on \S+:(\d+)", lines[-1])[1])
+                        connection = http.client.HTTPConnection("127.0.0.1", own_port, timeout=60)
+                        connection.request("GET", "/")
+                        self.assertEqual(connection.getresponse().status, 200)
+                        connection.close()
+                    finally:
+                        server.terminate()
+                self.assertEqual((own_port == port, "not using" not in lines[0]), (configured == address,) * 2)
 
     def test_check_config(self):
         with self.serve() as cluster:
