@@ -9,13 +9,15 @@ EXTRA_DIST += \
 	%D%/systemd/zkq-shutdown.service.in \
 	%D%/systemd/zkq-store.service.in \
 	%D%/systemd/zkq-tunnel.service.in \
+	%D%/systemd/zkq-web-stopped.service.in \
 	%D%/systemd/zkq-web.service.in \
+	%D%/systemd/zkq-web.socket.in \
 	%D%/systemd/zkq-worker.service.in \
 	%D%/systemd/zkq.sysusers \
 	%D%/systemd/zkq.tmpfiles
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml %D%/monitoring/zkq-dashboard.json %D%/monitoring/zkq-prometheus.yml
-dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel
+dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel %D%/zkq-web-socket
 snakemakedir = $(pkgdatadir)/snakemake
 dist_snakemake_DATA = %D%/workflows/snakemake/config.yaml %D%/workflows/snakemake/zkq-snakemake-job
 dist_snakemake_SCRIPTS = \
@@ -39,7 +41,9 @@ systemdsystemunit_DATA = \
 	%D%/systemd/zkq-shutdown.service \
 	%D%/systemd/zkq-store.service \
 	%D%/systemd/zkq-tunnel.service \
+	%D%/systemd/zkq-web-stopped.service \
 	%D%/systemd/zkq-web.service \
+	%D%/systemd/zkq-web.socket \
 	%D%/systemd/zkq-worker.service
 CLEANFILES += $(systemdsystemunit_DATA)
 $(systemdsystemunit_DATA): Makefile
@@ -52,7 +56,9 @@ $(systemdsystemunit_DATA): Makefile
 %D%/systemd/zkq-shutdown.service: $(srcdir)/%D%/systemd/zkq-shutdown.service.in
 %D%/systemd/zkq-store.service: $(srcdir)/%D%/systemd/zkq-store.service.in
 %D%/systemd/zkq-tunnel.service: $(srcdir)/%D%/systemd/zkq-tunnel.service.in
+%D%/systemd/zkq-web-stopped.service: $(srcdir)/%D%/systemd/zkq-web-stopped.service.in
 %D%/systemd/zkq-web.service: $(srcdir)/%D%/systemd/zkq-web.service.in
+%D%/systemd/zkq-web.socket: $(srcdir)/%D%/systemd/zkq-web.socket.in
 %D%/systemd/zkq-worker.service: $(srcdir)/%D%/systemd/zkq-worker.service.in
 
 bashcompletiondir = $(datadir)/bash-completion/completions

@@ -141,6 +141,7 @@ EXTRA_DIST += \
 	%D%/install/test_packages.py \
 	%D%/install/test_pristine.py \
 	%D%/install/test_units.py \
+	%D%/install/web_port.py \
 	%D%/jobs/__init__.py \
 	%D%/jobs/test_arrays.py \
 	%D%/jobs/test_give_up.py \

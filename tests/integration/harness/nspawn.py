@@ -24,10 +24,10 @@ INSTALL = """set -e
 install -D -t /usr/local/sbin /opt/build/zkq-dispatcher /opt/build/zkq-store /opt/build/zkq-worker
 install -D -t /usr/local/bin /opt/build/.libs/zkq /opt/build/.libs/zkq-web
 install -D -m 644 -t /usr/local/share/zkq /opt/source/src/lib/api/openapi.json
-install -t /usr/local/share/zkq /opt/source/etc/zkq-tunnel
+install -t /usr/local/share/zkq /opt/source/etc/zkq-tunnel /opt/source/etc/zkq-web-socket
 cp -r /opt/source/src/web/console /usr/local/share/zkq
 cp -P /opt/build/.libs/libzkq.so* /usr/local/lib && ldconfig
-install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service
+install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service /opt/build/etc/systemd/*.socket
 sed -i "/sbin.zkq-/s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
 cp -r /opt/source/etc/systemd/*.d /usr/local/lib/systemd/system
 systemd-sysusers /opt/source/etc/systemd/zkq.sysusers

@@ -19,7 +19,7 @@ from harness import browser, nspawn, stories
 from harness.stories import OPTIONS
 from harness.usersfile import guide_example
 from harness.zkserver import wait_until
-from install import shutdown
+from install import shutdown, web_port
 
 PASSWORD = "anna%40example.org:secret"  # as in a URL
 PIPELINE = """stages:
@@ -125,7 +125,8 @@ class Packages(unittest.TestCase):
             self.check_console(machine, task)
             web, store = machine.pid("zkq-web"), machine.pid("zkq-store")
             worker, dispatcher = machine.pid("zkq-worker"), machine.pid("zkq-dispatcher")
-            machine.run("dpkg -i /opt/build/*.deb")
+            with web_port.never_free(self, machine):
+                machine.run("dpkg -i /opt/build/*.deb")
             self.assertNotIn(machine.pid("zkq-worker"), (worker, "0"))
             self.assertNotIn(machine.pid("zkq-dispatcher"), (dispatcher, "0"))
             self.assertNotIn(machine.pid("zkq-web"), (web, "0"))
@@ -155,6 +156,8 @@ class Packages(unittest.TestCase):
                     "dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"
                 ),
             )
+            self.assertEqual(web_port.listeners(machine), [])
+            machine.run("test ! -e /etc/systemd/system/zkq-web.socket.d")
             machine.run("test -s /var/lib/zkq-store/id && rm -r /var/lib/zkq-store")
             self.assertEqual(
                 machine.run("find /etc/zkq /var/lib/zkq* -type f | sort", check=False),
@@ -448,3 +451,18 @@ class Packages(unittest.TestCase):
             )
             self.assertEqual(machine.end(task), ("done", 1))
             machine.run("/opt/build/audit /tmp/zkq-zk-*/zk1/version-2")
+
+    def test_upgrade_keeps_the_address_of_web(self):
+        """The preceding release has opened its socket by itself."""
+        if not glob.glob(OPTIONS.build + "/older/*.deb"):
+            self.skipTest("there are no packages of the previous release")
+        with nspawn.Machine() as machine:
+            self.start(machine, "/opt/build/older")
+            web_port.set_address(machine, "127.0.0.1:9001")
+            machine.run("systemctl restart zkq-web && dpkg -i --force-confold /opt/build/*.deb")
+            self.assertEqual(web_port.listeners(machine), ["127.0.0.1:9001"])
+            with web_port.never_free(self, machine, 9001):
+                self.assertTrue(web_port.answers(machine, "127.0.0.1:9001"))
+                machine.run("systemctl stop zkq-web && dpkg -i --force-confold /opt/build/*.deb")
+                machine.run("systemctl start zkq-web")
+            self.assertEqual(web_port.listeners(machine), ["127.0.0.1:9001"])

@@ -11,7 +11,7 @@ import unittest
 from harness import stories
 from harness.nspawn import SERVERS, Machine, readme
 from harness.zkserver import wait_until
-from install import shutdown
+from install import shutdown, web_port
 
 
 @stories.slow
@@ -125,6 +125,19 @@ class Units(unittest.TestCase):
                 )
             self.assertEqual(machine.run("runuser -u zkq-worker -- " + readable).split(), ["default.worker", "worker"])
             self.assertEqual(machine.run("runuser -u zkq-store -- " + readable).split(), ["store"])
+
+    def test_port_of_web_is_never_free(self):
+        with Machine() as machine:
+            machine.run(
+                """set -e
+                mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
+                printf '[zookeeper]\nzk = %s\n' > /etc/zkq/zkq.conf
+                zkq admin init
+                systemctl enable --now zkq-web"""
+                % machine.install()
+            )
+            web_port.check_held(self, machine)
+            web_port.check_addresses(self, machine)
 
     def test_dispatcher_killed(self):
         """The parent process restarts the dispatcher and reports its status to systemd. Watchdog, reload and stop
