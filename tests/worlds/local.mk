@@ -8,4 +8,4 @@ check_PROGRAMS += %D%/run
 	%D%/world.c %D%/world.h
 %C%_run_LDADD = libcore.a -lm
 TESTS += %D%/check
-EXTRA_DIST += %D%/README %D%/cases %D%/check
+EXTRA_DIST += %D%/README %D%/cases %D%/check %D%/compare-worlds
