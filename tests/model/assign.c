@@ -46,9 +46,34 @@ assign_apply(struct state *next, struct steps *steps, int task, struct claim cla
 void
 assign_clear(struct state *next)
 {
-	next->assign = ASSIGN_NONE;
-	next->assign_task = 0;
-	memset(&next->assign_claim, 0, sizeof next->assign_claim);
+	memset(next->pending, 0, sizeof next->pending);
+}
+
+static int
+count_pending(const struct state *state)
+{
+	int count = 0;
+
+	while (count < PENDING_MAX && state->pending[count].assign)
+		count++;
+	return count;
+}
+
+static void
+remove_pending(struct state *next, int at)
+{
+	for (; at < PENDING_MAX - 1; at++)
+		next->pending[at] = next->pending[at + 1];
+	next->pending[at] = (struct pending){ 0 };
+}
+
+static bool
+is_pending(const struct state *state, int task)
+{
+	for (int i = 0; i < count_pending(state); i++)
+		if (state->pending[i].task == task)
+			return true;
+	return false;
 }
 
 static void
@@ -56,9 +81,7 @@ send_assign(const struct state *state, struct steps *steps, int assignment, int 
 {
 	struct state next = *state;
 
-	next.assign = ASSIGN_SENT;
-	next.assign_task = (uint8_t)task;
-	next.assign_claim = claim_of(assignment, n);
+	next.pending[count_pending(state)] = (struct pending){ ASSIGN_SENT, (uint8_t)task, claim_of(assignment, n) };
 	next.highest_claim[assignment] = (uint8_t)n;
 	if (request_waits(state, task, REQUEST_OLD))
 		steps->violation = "a task is assigned, and a request was made about it while there was no leader";
@@ -84,9 +107,10 @@ may_assign(const struct state *state, int task)
 	const struct memory *memory = &state->memory[task];
 	bool delayed = memory->record & RECORD_DELAYS && state->task[task].delayed;
 
-	return memory->status == STATUS_WAITING && !request_waits(state, task, REQUEST_READ) &&
-	    !(memory->held && setup.honor_hold) && !memory->conditions_unknown &&
-	    !(memory->record & (RECORD_UNREAD | RECORD_HOLDS)) && !(delayed && setup.delay);
+	return memory->status == STATUS_WAITING && !is_pending(state, task) &&
+	    !request_waits(state, task, REQUEST_READ) && !(memory->held && setup.honor_hold) &&
+	    !memory->conditions_unknown && !(memory->record & (RECORD_UNREAD | RECORD_HOLDS)) &&
+	    !(delayed && setup.delay);
 }
 
 static void
@@ -97,6 +121,8 @@ assign_to_worker(const struct state *state, struct steps *steps, int worker)
 
 	for (int task = 0; task < setup.tasks; task++)
 		held += has_known_claim(state, task, assignment);
+	for (int i = 0; i < count_pending(state); i++)
+		held += claim_in(state->pending[i].claim, assignment);
 	if (held >= CLAIMS_MAX || has_unknown_revoke(state, assignment))
 		return;
 	if (!n) {
@@ -109,27 +135,34 @@ assign_to_worker(const struct state *state, struct steps *steps, int worker)
 			send_assign(state, steps, assignment, task, n);
 }
 
+/* A connection that breaks can lose the transactions behind the first one too, so those count as no further fault. */
+static bool
+follows_unknown(const struct state *state, int at)
+{
+	return at > 0 && state->pending[at - 1].assign == ASSIGN_UNKNOWN;
+}
+
 /* ZooKeeper processes the assign transaction, and replies. */
 static void
-deliver_assign(const struct state *state, struct steps *steps, enum loss loss)
+deliver_assign(const struct state *state, struct steps *steps, int at, enum loss loss)
 {
 	struct state next = *state;
-	int task = state->assign_task;
-	struct claim claim = state->assign_claim;
+	int task = state->pending[at].task;
+	struct claim claim = state->pending[at].claim;
 	enum assign_outcome outcome = assign_outcome(state, task, claim);
 
-	if (loss)
+	if (loss && !follows_unknown(state, at))
 		next.budget[FAULT_LOST_LEADER]--;
 	if (loss != LOSS_REQUEST && outcome == ASSIGN_APPLIED)
 		assign_apply(&next, steps, task, claim);
 	if (loss) {
-		next.assign = ASSIGN_UNKNOWN;
+		next.pending[at].assign = ASSIGN_UNKNOWN;
 		if (!setup.await_assign_outcome) {
-			assign_clear(&next);
+			remove_pending(&next, at);
 			set_status(&next, task, STATUS_WAITING);
 		}
 	} else {
-		assign_clear(&next);
+		remove_pending(&next, at);
 		if (outcome == ASSIGN_APPLIED)
 			note_claim(&next, task, claim);
 		else if (outcome == ASSIGN_NO_TASK)
@@ -146,12 +179,12 @@ static void
 resolve_unknown_assign(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
-	int task = state->assign_task;
-	struct claim claim = state->assign_claim;
+	int task = state->pending[0].task;
+	struct claim claim = state->pending[0].claim;
 	int assignment = claim_assignment(claim);
 	const char *what = "not applied";
 
-	assign_clear(&next);
+	remove_pending(&next, 0);
 	if (claim_same(state->task[task].claim, claim)) {
 		note_claim(&next, task, claim);
 		what = "applied";
@@ -167,24 +200,26 @@ resolve_unknown_assign(const struct state *state, struct steps *steps)
 	steps_take(steps, &next, false, "leader: the unknown assign of t%d was %s", task, what);
 }
 
+/* ZooKeeper answers in order, so the reads that resolve an unknown outcome follow all transactions sent before. */
 void
 assign_step(const struct state *state, struct steps *steps)
 {
-	switch ((enum assign)state->assign) {
-	case ASSIGN_NONE:
-		for (int worker = 0; worker < WORKERS; worker++)
-			if (state->worker[worker])
-				assign_to_worker(state, steps, worker);
-		break;
-	case ASSIGN_SENT:
-		deliver_assign(state, steps, LOSS_NONE);
-		if (state->budget[FAULT_LOST_LEADER]) {
-			deliver_assign(state, steps, LOSS_REPLY);
-			deliver_assign(state, steps, LOSS_REQUEST);
+	const int count = count_pending(state);
+	const bool may_send = count < setup.pending && state->pending[0].assign != ASSIGN_UNKNOWN;
+	int at = 0;
+
+	for (int worker = 0; worker < WORKERS && may_send; worker++)
+		if (state->worker[worker])
+			assign_to_worker(state, steps, worker);
+	while (at < count && state->pending[at].assign != ASSIGN_SENT)
+		at++;
+	if (at < count) {
+		deliver_assign(state, steps, at, LOSS_NONE);
+		if (state->budget[FAULT_LOST_LEADER] || follows_unknown(state, at)) {
+			deliver_assign(state, steps, at, LOSS_REPLY);
+			deliver_assign(state, steps, at, LOSS_REQUEST);
 		}
-		break;
-	case ASSIGN_UNKNOWN:
+	} else if (count) {
 		resolve_unknown_assign(state, steps);
-		break;
 	}
 }

@@ -65,7 +65,8 @@ swap_workers(struct state *state)
 	if (state->unknown_revoke)
 		state->unknown_revoke =
 		    (uint8_t)((state->unknown_revoke - 1 + setup.incarnations) % setup_assignments() + 1);
-	swap_claim(&state->assign_claim);
+	for (int i = 0; i < PENDING_MAX; i++)
+		swap_claim(&state->pending[i].claim);
 	swap_claim(&state->late_claim);
 }
 

@@ -60,10 +60,10 @@ expire(const struct state *state, struct steps *steps, int dispatcher)
 	next.candidate[dispatcher] = 0;
 	if (next.candidate[!dispatcher])
 		next.candidate[!dispatcher] = 1;
-	if (!setup.check_candidate && state->assign == ASSIGN_SENT) {
+	if (!setup.check_candidate && state->pending[0].assign == ASSIGN_SENT) {
 		next.late = 1;
-		next.late_task = state->assign_task;
-		next.late_claim = state->assign_claim;
+		next.late_task = state->pending[0].task;
+		next.late_claim = state->pending[0].claim;
 	}
 	forget_all(&next);
 	steps_take(steps, &next, true, "dispatcher %d: its session expires", dispatcher);
@@ -209,7 +209,7 @@ dispatchers_step(const struct state *state, struct steps *steps)
 		return;
 	}
 	/* One session: what it sends later is applied later, so nothing is between an assign and its reply. */
-	if (!state->assign) {
+	if (!state->pending[0].assign) {
 		segments_step(state, steps);
 		incarnations_step(state, steps);
 		requests_step(state, steps);

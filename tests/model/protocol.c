@@ -29,8 +29,6 @@
  * and the forced deletion of a queue, whose claims are killed like cancelled ones.
  *
  * The model includes these rules of the protocol, but cannot detect their removal:
- *   - A claim number that a worker never saw, below one that it sees, counts as returned. The leader determines the
- *     outcome of an assignment before it makes the next, so it never learns about the number in this way first.
  *   - A new leader reads claims before segments, and a worker's claims before its report. Another order is harmless,
  *     because every assignment checks its task and leaders never reuse a number.
  *   - The report is the data of the worker's znode, and outlives the session. Without it, the leader would list the
@@ -87,9 +85,7 @@ choose_used(void)
 	USE_SOME(loss_version, setup_assignments());
 	USE(worker);
 	USE(unknown_revoke);
-	USE(assign);
-	USE(assign_task);
-	USE(assign_claim);
+	USE_SOME(pending, setup.pending);
 	USE(late);
 	USE(late_task);
 	USE(late_claim);

@@ -54,7 +54,7 @@ setup_fits(void)
 	    (setup.inbox_task == NO_TASK || (setup.inbox_task == setup.tasks - 1 && setup.retry_task == NO_TASK)) &&
 	    setup.tasks >= 1 && setup.tasks <= TASKS_MAX && setup.last <= setup.tasks && setup.incarnations >= 1 &&
 	    setup.incarnations <= INCARNATIONS_MAX && setup.segment >= 1 && setup.segments >= 1 &&
-	    setup.segments <= SEGMENTS_MAX;
+	    setup.segments <= SEGMENTS_MAX && setup.pending >= 1 && setup.pending <= PENDING_MAX;
 }
 
 int

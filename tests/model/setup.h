@@ -23,6 +23,7 @@
 	X(relist_claims, "Register: what was seen but not started is forgotten, and listed again") \
 	X(returned, "Report: distinguishes returned claims from finished ones") \
 	X(return_vanished, "Report: a claim that vanished without the worker's doing counts as returned") \
+	X(return_gaps, "Report: a claim number that the worker never saw, below one that it sees, counts as returned") \
 	X(record_attempt, "Return: an attempt that had started writes its run into the retry record") \
 	X(finish_without_task, "Finish: a claim whose task was removed manually is deleted alone") \
 	X(renew_checks_live, "Two copies: only a transaction with a check of live-<r> renews the lease") \
@@ -85,6 +86,7 @@
 	X(segment, 2, "a submitter rolls at this sequence number") \
 	X(segments, 4, "segments that there can be, 1 to 6") \
 	X(incarnations, 2, "incarnations of one worker, 1 to 3") \
+	X(pending, 1, "assign transactions that can be pending at once, 1 or 2") \
 	X(removable, NO_TASK, "the task that a user may remove manually") \
 	X(at_most_once, NO_TASK, "the task that is at-most-once") \
 	X(overlap, NO_TASK, "the task that may overlap") \

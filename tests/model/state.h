@@ -23,6 +23,7 @@
 #define RUNS_MAX 4    /* attempts are distinguished up to this one */
 #define NO_TASK 15
 #define REQUESTS_MAX 4
+#define PENDING_MAX 2 /* assign transactions of the leader that have no known outcome */
 
 enum place {        /* of a task */
 	PLACE_NONE, /* not submitted, as far as the tree knows */
@@ -209,6 +210,12 @@ struct claim {
 	uint8_t n;          /* its number, from 1 */
 };
 
+struct pending {        /* an assign transaction */
+	uint8_t assign; /* enum assign */
+	uint8_t task;
+	struct claim claim;
+};
+
 struct task {
 	uint8_t place, segment, flags;
 	struct claim claim;
@@ -273,11 +280,10 @@ struct state {
 	 * not.
 	 */
 	uint8_t missing[ASSIGNMENTS_MAX], loss_version[ASSIGNMENTS_MAX];
-	uint8_t worker[WORKERS]; /* the incarnation that is taken as registered */
-	uint8_t unknown_revoke;  /* assignment znode + 1: the outcome of a revoke there is unknown */
-	uint8_t assign, assign_task;
-	struct claim assign_claim;
-	uint8_t late, late_task; /* an assign of a leader that is none any more */
+	uint8_t worker[WORKERS];             /* the incarnation that is taken as registered */
+	uint8_t unknown_revoke;              /* assignment znode + 1: the outcome of a revoke there is unknown */
+	struct pending pending[PENDING_MAX]; /* oldest first, without gaps */
+	uint8_t late, late_task;             /* an assign of a leader that is none any more */
 	struct claim late_claim;
 	/* Workers. */
 	uint8_t incarnation[WORKERS], process[WORKERS];

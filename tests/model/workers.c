@@ -560,7 +560,7 @@ report_gaps(const struct view *view)
 		    tree_resolved(view->state, view->assignment, n))
 			continue;
 		bool same_leader = (n - 1) / setup_numbers() == (highest - 1) / setup_numbers();
-		tree_resolve(&next, view->assignment, n, same_leader);
+		tree_resolve(&next, view->assignment, n, same_leader && setup.return_gaps);
 		gaps = true;
 	}
 	if (gaps)
