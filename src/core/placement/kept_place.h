@@ -22,6 +22,11 @@ struct applicant {
 	const struct round_task *task; /* NULL = its position in the queue does not count */
 };
 
+/*
+ * Returns round_reserved.claims for the next reservation of the class. A class that preempts can have several, and each
+ * task that starts must release only one of their places.
+ */
+int kept_place_count_claims(const struct round *round, const struct round_class *class);
 /* Returns whether the reservation keeps a place from the task in this one of the task's limits (see QUEUE_LIMIT). */
 bool kept_place_applies(const struct round *round, const struct round_reserved *reserved, struct applicant applicant,
     int limit);
