@@ -558,6 +558,37 @@ START_TEST(notifications_run_beyond_the_slots)
 }
 END_TEST
 
+/*
+ * The worker is lost twice while it sends a notification. In the first run, it restarts at once and returns its claims;
+ * in the second, the leader revokes them. A suspect could not run beside the service.
+ */
+START_TEST(notification_is_never_a_suspect)
+{
+	story_conf(&conf);
+	conf.workers = 1;
+	conf.task_min_us = conf.task_max_us = 600 * MINUTE_US;
+	begin_as_configured();
+	struct actor *worker = story_actor(story, "w1");
+
+	user_submit_as(user,
+	    &(struct wanted){
+		.count = 1, .priority = PRIORITY_DEFAULT, .asks = ",\"restart\":\"always\"", .says_class = true });
+	user_submit_fields(user, 1, false, "\"time_limit\":1,\"notify\":[\"mailto:a\"]");
+	story_run_ms(story, 20000);
+	ck_assert_int_eq(seen_count, 1);
+	for (int losses = 0; losses < 2; losses++) {
+		ck_assert_int_eq(count_running(), 2);
+		actor_kill_both(worker);
+		story_run_ms(story, _i ? 90000 : 100);
+		actor_start(worker);
+		story_run_ms(story, 10000);
+	}
+	ck_assert_int_eq(count_running(), 2);
+	story_leave(story);
+	arena_free(&arena);
+}
+END_TEST
+
 /* A storm of one name leaves room for other names. A storm of names is counted, and waits for its interval. */
 START_TEST(full_digest_counts)
 {
@@ -910,6 +941,7 @@ story_hook(void)
 	tcase_add_test(tcase, task_without_a_worker_is_reported);
 	tcase_add_loop_test(tcase, task_without_room_is_reported_only_beside_a_service, 0, 2);
 	tcase_add_test(tcase, notifications_run_beyond_the_slots);
+	tcase_add_loop_test(tcase, notification_is_never_a_suspect, 0, 2);
 	tcase_add_loop_test(tcase, full_digest_counts, 0, 2);
 	tcase_add_loop_test(tcase, newer_message_replaces_undelivered_one, 0, 2);
 	tcase_add_test(tcase, schedules_are_never_only_counted);

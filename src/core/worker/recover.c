@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/notification.h"
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
@@ -234,7 +235,8 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 		.ended_wall_ms = worker->wall_ms };
 
 	record.retry.losses++;
-	record.retry.suspect = !claim->service && (claim->retry_record.suspect || lost_is_suspect(record.retry.losses));
+	record.retry.suspect = !claim->service && node->task.class_hash != NOTIFICATION_CLASS_HASH &&
+	    (claim->retry_record.suspect || lost_is_suspect(record.retry.losses));
 	record.retry.delay_ms = 0;
 	retry_add(&plan->arena, &record.retry, &attempt, "its worker exited while the task was assigned to it",
 	    arena_printf(&plan->arena, "worker %s", worker->name), worker->wall_ms);
