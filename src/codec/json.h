@@ -204,10 +204,9 @@ const char *task_text_for_retry(struct arena *arena, const char *text, size_t le
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 /* Returns whether files are sent with the task, inline or as inputs. */
 bool task_has_files(const struct task_spec *spec);
-/*
- * Returns whether a task is a stage without files or cwd, which starts in an empty scratch directory. A stage is a
- * member that has a label, waits for other members, or is final.
- */
+/* Returns whether a task is a stage: a member that has a label, waits for other members, or is final. */
+bool task_is_stage(const struct task_spec *spec);
+/* Returns whether a task is a stage without files or cwd, which starts in an empty scratch directory. */
 bool task_starts_empty(const struct task_spec *spec);
 /* Returns the borrowed cwd of a task, or NULL if that is absent or TASK_DEFAULT_DIRECTORY. */
 const char *task_own_directory(const struct task_spec *spec);

@@ -349,3 +349,9 @@ void decode_receive(struct reader *reader, void *record);
 const char *receive_without_updates(struct arena *arena, const char *receive);
 /* Adds the tasks in "receive" to when->after. Call it after the dependencies have been decoded. */
 void imply_dependencies(struct reader *reader, struct start_rule *when);
+
+/* The field "left_files" of a struct rec_result, and that of other records. Each is omitted if there are none. */
+void encode_left_files(struct text *text, const void *record);
+void decode_left_files(struct reader *reader, void *record);
+void encode_left_note(struct text *text, const struct left_note *note);
+void decode_left_note(struct reader *reader, struct left_note *note);

@@ -465,3 +465,15 @@ read_json(struct reader *reader, const char *key, int type)
 	const char *text = jansson_format(reader->arena, value, &len);
 	return json_scan_too_deep(text, len, JSON_PART_DEPTH_MAX) ? NULL : text;
 }
+
+void
+decode_left_note(struct reader *reader, struct left_note *note)
+{
+	struct reader inner;
+
+	if (!read_object(reader, "left_files", &inner))
+		return;
+	read_id(&inner, "id", &note->id);
+	note->at_ms = read_time(&inner, "ended");
+	read_object_end(reader, "left_files", &inner);
+}

@@ -437,6 +437,7 @@ write_counts(struct text *text, const void *record)
 			text_uint(text, "cancelled", report->counts[i].cancelled);
 		if (report->counts[i].skipped)
 			text_uint(text, "skipped", report->counts[i].skipped);
+		encode_left_note(text, &report->counts[i].left);
 		text_append(text, "}");
 	}
 	text_append(text, "}");
@@ -466,6 +467,7 @@ read_counts(struct reader *reader, void *record)
 		at->failed = read_uint(&one, "failed");
 		at->cancelled = read_uint(&one, "cancelled");
 		at->skipped = read_uint(&one, "skipped");
+		decode_left_note(&one, &at->left);
 		read_object_end(&inner, queue, &one);
 	}
 	report->counts = counts;

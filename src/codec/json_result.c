@@ -250,7 +250,8 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
 	FIELD(rec_result, "stored", outcome.stored), FIELD(rec_result, "files_incomplete", outcome.files_incomplete),
 	FIELD(rec_result, "result_withheld_bytes", outcome.result_withheld_bytes),
-	OWN(write_output_files, read_output_files), OWN(write_output, read_output), END };
+	OWN(write_output_files, read_output_files), OWN(write_output, read_output),
+	OWN(encode_left_files, decode_left_files), END };
 
 /* Appends the fields of the last run. They are omitted for a task that never reached a worker. */
 static void

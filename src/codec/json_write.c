@@ -293,3 +293,15 @@ text_json(struct text *text, const char *key, const char *json)
 	text_key(text, key);
 	text_append(text, json);
 }
+
+void
+encode_left_note(struct text *text, const struct left_note *note)
+{
+	if (!note->at_ms)
+		return;
+	text_key(text, "left_files");
+	text_append(text, "{");
+	text_id(text, "id", &note->id);
+	text_time(text, "ended", note->at_ms);
+	text_append(text, "}");
+}

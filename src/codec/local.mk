@@ -14,6 +14,7 @@ libcodec_a_SOURCES = \
 	%D%/json_hook.c \
 	%D%/json_hook_settings.c \
 	%D%/json_job.c \
+	%D%/json_left.c \
 	%D%/json_numbers.c %D%/json_numbers.h \
 	%D%/json_placing.c \
 	%D%/json_policy.c \

@@ -160,14 +160,13 @@ log_cleanup_set_age(int logs_fd, const char *queue, int64_t age_s)
 		unlinkat(logs_fd, name_age_file(queue, name), 0);
 }
 
-static int64_t
-read_age_max_s(const struct log_cleanup *logs, const char *id)
+int64_t
+log_cleanup_get_age(int logs_fd, const char *id, int64_t default_s)
 {
 	char name[NAME_MAX + 1], text[24];
-	const int64_t age_s =
-	    directory_read(logs->fd, name_age_file(id, name), text, sizeof text) > 0 ? atoll(text) : 0;
+	const int64_t age_s = directory_read(logs_fd, name_age_file(id, name), text, sizeof text) > 0 ? atoll(text) : 0;
 
-	return age_s > 0 ? age_s : logs->age_max_s;
+	return age_s > 0 ? age_s : default_s;
 }
 
 static int
@@ -175,7 +174,9 @@ choose_bucket(const struct pass *pass, const char *id, int64_t age_ms)
 {
 	if (has_name(pass->logs->last_resort, pass->logs->last_resort_count, id))
 		return bucket_of(age_ms);
-	return age_ms / 1000 >= read_age_max_s(pass->logs, id) ? EXPIRED : AGES + bucket_of(age_ms);
+	const int64_t age_max_s = log_cleanup_get_age(pass->logs->fd, id, pass->logs->age_max_s);
+
+	return age_ms / 1000 >= age_max_s ? EXPIRED : AGES + bucket_of(age_ms);
 }
 
 /*

@@ -31,6 +31,8 @@ void log_cleanup_run(struct log_cleanup *logs);
  * 0 = the default. Errors are ignored. May block on the disk.
  */
 void log_cleanup_set_age(int logs_fd, const char *queue, int64_t age_s);
+/* Returns the recorded maximum age for a queue, or for the id of one of its tasks, or else default_s. May block. */
+int64_t log_cleanup_get_age(int logs_fd, const char *id, int64_t default_s);
 /*
  * Removes the files of all attempts up to and including last from the directory of one task below logs_fd. Their names
  * begin with the attempt number and a dot. Errors are ignored. May block on the disk.

@@ -368,6 +368,8 @@ on_task_end(struct exchange *exchange, json_t *reply)
 		send_line(exchange,
 		    "warning: processes that outlived the main process were killed, so their work may be "
 		    "incomplete; see ORPHANED PROCESSES in zkq-guarantees(7)");
+	EACH_ITEM (line, json_object_get(json_object_get(task, "left_files"), "message"))
+		send_line(exchange, "%s%s", line_index == 0 ? "warning: " : "", json_string_value(line));
 	if (get_bool(task, "given_up"))
 		send_line(exchange, "warning: given up in a retry, without running: %s",
 		    get_string_or(json_object_get(task, "job"), "given_up_members", "this member"));

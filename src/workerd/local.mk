@@ -22,6 +22,8 @@ libworkerd_a_SOURCES = \
 	%D%/root/runner/attempt/container.c %D%/root/runner/attempt/container.h \
 	%D%/root/runner/attempt/environment.c %D%/root/runner/attempt/environment.h \
 	%D%/root/runner/attempt/gpus.c %D%/root/runner/attempt/gpus.h \
+	%D%/root/runner/attempt/left_check.c %D%/root/runner/attempt/left_check.h \
+	%D%/root/runner/attempt/left_directories.c %D%/root/runner/attempt/left_directories.h \
 	%D%/root/runner/attempt/progress.c %D%/root/runner/attempt/progress.h \
 	%D%/root/runner/attempt/scratch.c %D%/root/runner/attempt/scratch.h \
 	%D%/root/runner/attempt/stager_client.c %D%/root/runner/attempt/stager_client.h \
@@ -53,6 +55,7 @@ libworkerd_a_SOURCES = \
 	%D%/unprivileged/stager/verified.c %D%/unprivileged/stager/verified.h \
 	%D%/unprivileged/transfer/changes.c %D%/unprivileged/transfer/changes.h \
 	%D%/unprivileged/transfer/kept.c %D%/unprivileged/transfer/kept.h \
+	%D%/unprivileged/transfer/left.c %D%/unprivileged/transfer/left.h \
 	%D%/unprivileged/transfer/pack.c %D%/unprivileged/transfer/pack.h \
 	%D%/unprivileged/transfer/reuse.c %D%/unprivileged/transfer/reuse.h \
 	%D%/unprivileged/transfer/transfer.c %D%/unprivileged/transfer/transfer.h

@@ -74,6 +74,7 @@ EXTRA_DIST += \
 	%D%/files/contract.py \
 	%D%/files/test_apply.py \
 	%D%/files/test_contract.py \
+	%D%/files/test_left_files.py \
 	%D%/files/test_left_out.py \
 	%D%/files/test_local_retry.py \
 	%D%/files/test_local_run.py \

@@ -1204,7 +1204,7 @@ START_TEST(test_counters_restart_with_each_leader)
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1-0000000000",
 	    (unsigned long long)class_default_hash());
 	op(OP_CREATE, 0, "{}", QUEUE "/done/0/aaaaaaaaaaa1");
-	tally = (struct queue_count){ "default", 1, 0, 0, 0 };
+	tally = (struct queue_count){ .queue = "default", .done = 1 };
 	op(OP_SET, 0, report(1, 1, 0, 1, 0), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	submit(5, "aaaaaaaaaaa3");

@@ -419,7 +419,7 @@ full_report(void)
 	static const struct range done[] = { { 815, 820 }, { 822, 822 } };
 	static const uint64_t last[] = { 807, 819 };
 	static const struct range unstarted[] = { { 823, 839 } };
-	static const struct queue_count counts[] = { { "default", 7, 2, 0, 0 }, { "render", 0, 1, 0, 0 } };
+	static const struct queue_count counts[] = { { "default", .done = 7, .failed = 2 }, { "render", .failed = 1 } };
 	static const struct streak streaks[] = { { "default", 0x17, 4294967295, 12, 5, 3 } };
 	static const uint64_t succeeded[] = { 6, 4294967293 };
 	struct record record = { .kind = REC_REPORT,

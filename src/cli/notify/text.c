@@ -360,6 +360,9 @@ print_event(FILE *out, const json_t *event)
 		    get_count(event, "gaps"));
 	if (has_string(event, "event", "problem") && get_count(event, "exit"))
 		print_line(out, "Exit code  %lld", get_count(event, "exit"));
+	if (json_object_get(event, "left_files"))
+		print_line(out, "Warning    a task left files that it did not return; 'zkq show %s' has the details",
+		    get_string_or(event, "id", "ID"));
 	if (find_cause(event) != event)
 		print_format(out, "\nFirst failed tasks:\n");
 

@@ -13,6 +13,7 @@
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/follow/follow.h"
+#include "cli/follow/left_files.h"
 #include "core/util/alloc.h"
 
 #define LINES_MAX 1000000
@@ -175,8 +176,10 @@ show_output(const json_t *task)
 	if (!only_stdout || only_stderr)
 		code |= report_output_file(id, reply, "stderr", "stderr_file", only_stderr);
 	follow_warn_of_missed_attempts(id, reply);
-	if (follow && !attempt && json_object_get(reply, "task"))
-		follow_report_end(copy_members(json_object_get(reply, "task"), task, "job_id member_name"));
+	if (follow && !attempt && json_object_get(reply, "task")) {
+		left_files_warn(copy_members(json_object_get(reply, "task"), task, "job_id member_name"));
+		follow_report_end(json_object_get(reply, "task"));
+	}
 	const json_t *problem = json_object_get(reply, "incomplete");
 	if (!problem)
 		return code;

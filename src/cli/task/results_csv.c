@@ -30,7 +30,8 @@ enum format {
 	FORMAT_WAIT,
 	FORMAT_AGE,
 	FORMAT_TAIL,
-	FORMAT_FLAG, /* "true", or empty */
+	FORMAT_LEFT_FILES, /* their directory on the worker */
+	FORMAT_FLAG,       /* "true", or empty */
 };
 
 struct column {
@@ -67,6 +68,7 @@ static const struct column own_columns[] = {
 	{ "age", .format = FORMAT_AGE },
 	{ "tail", .format = FORMAT_TAIL },
 	{ "orphans_killed", FORMAT_FLAG, .member = "orphans_killed" },
+	{ "left_files", .format = FORMAT_LEFT_FILES },
 	{ "given_up", FORMAT_FLAG, .member = "given_up" },
 	{ 0 },
 };
@@ -246,6 +248,10 @@ write_value(FILE *out, const struct column *column, const json_t *task, const ch
 	case FORMAT_TAIL:
 		if (!get_bool(task, "tail_masked"))
 			write_member(out, task, "tail");
+		break;
+	case FORMAT_LEFT_FILES:
+		if (json_object_get(task, "left_files"))
+			write_string(out, get_string_or(json_object_get(task, "left_files"), "directory", "not kept"));
 		break;
 	case FORMAT_FLAG:
 		if (get_bool(task, column->member))

@@ -11,6 +11,7 @@
 #include "base/words.h"
 #include "cli/common/causes.h"
 #include "cli/common/selector.h"
+#include "cli/follow/left_files.h"
 #include "cli/task/task_detail.h"
 
 static bool brief;
@@ -415,7 +416,8 @@ print_output(const json_t *task)
 {
 	if (json_object_get(task, "result_withheld_bytes"))
 		print_out("Result    contains part of a secret; 'zkq get --result' fetches it\n");
-	wrap_end(); /* the output of the task is shown as it was written */
+	wrap_end(); /* the output of the task is shown as it was written, and commands stay on one line */
+	left_files_print(task);
 	print_block("Result:", task, "result");
 	print_block(get_bool(task, "tail_masked") ? "End of output, with secrets masked:" : "End of output:", task,
 	    "tail");

@@ -68,7 +68,7 @@ problem_title(struct arena *arena, const struct problem *problem)
 	if (problem->others)
 		subject =
 		    arena_printf(arena, "%s and %s", subject, problem_count_text(arena, problem->others, "other"));
-	return arena_printf(arena, "%s%s%s", type->before, subject, type->after);
+	return arena_printf(arena, "%s%s%s", problem->of_schedule ? "A run of " : type->before, subject, type->after);
 }
 
 /* Either clause may be NULL. */
@@ -390,6 +390,22 @@ problem_check_down_worker(struct problem_list *list, const char *name, int64_t d
 		problem->subject = name;
 		problem->since_ms = down_ms;
 	}
+}
+
+struct problem *
+problem_add_left_files(struct problem_list *list, const char *queue, const char *schedule, const struct left_note *note)
+{
+	const char *id = task_id_format(list->arena, &note->id);
+
+	return problem_add(list,
+	    (struct problem){ .code = PROBLEM_FILES_LEFT,
+		.subject = schedule ? schedule : queue,
+		.of_schedule = schedule != NULL,
+		.queue = queue,
+		.id = note->id,
+		.since_ms = note->at_ms,
+		.cause = "it did not return them, so its worker will delete them",
+		.effect = arena_printf(list->arena, "to fetch them, see 'zkq show %s'", id) });
 }
 
 void

@@ -38,6 +38,7 @@ enum problem_code {
 	PROBLEM_QUEUE_FULL,
 	PROBLEM_STORE_LIMIT,
 	PROBLEM_SCHEDULE_MISSED,
+	PROBLEM_FILES_LEFT, /* of a queue, or with problem.of_schedule */
 	PROBLEM_NO_MATCH,
 	PROBLEM_QUEUE_UNSERVED,
 	PROBLEM_WORKER_LOST,
@@ -72,7 +73,7 @@ extern const struct problem_type problem_types[PROBLEM_CODES];
 
 /* Returns the stable code, such as "NoMatch". */
 const char *problem_code_word(enum problem_code code);
-/* Returns whether the subject of such a problem is a schedule. */
+/* Returns whether such a problem is always one of a schedule, and ends when a run succeeds. */
 bool problem_is_of_schedule(enum problem_code code);
 
 /* A caller that has read more than a rule has may set subject, since_ms and cause where they are unknown. */
@@ -91,6 +92,8 @@ struct problem {
 	bool beside_services;      /* the tasks match some workers, but the services leave no room for them */
 	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
 	int64_t changed_ms;        /* on the leader: when the schedule was last changed */
+	bool of_schedule;          /* the subject is a schedule, although the type of the problem has another kind */
+	const char *episode;       /* on the leader: names the markers of its alert in place of subject; may be NULL */
 	/* For failures: */
 	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
 	bool whole_schedule;      /* each open failure of the schedule needs a retry of its own */
@@ -175,6 +178,9 @@ struct failure_facts {
 void problem_check_failures(struct problem_list *list, struct failure_facts *failures, int count);
 /* Checks a worker that went down without a drain. All share one problem, because a shrinking cluster has many. */
 void problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms);
+/* Adds the problem of files that a task has left, and returns it. schedule is NULL for the other tasks of a queue. */
+struct problem *problem_add_left_files(struct problem_list *list, const char *queue, const char *schedule,
+    const struct left_note *note);
 /* Adds the problem of a store that has been set up, but has no instance. */
 void problem_add_store_down(struct problem_list *list);
 /* Adds the problem of a queue whose files the store refuses, unless cause is NULL. */

@@ -38,6 +38,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	    SEEN_BY_CLIENTS },
 	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "schedule", "Schedule ", " missed a run",
 	    SEEN_BY_CLIENTS },
+	[PROBLEM_FILES_LEFT] = { "FilesLeft", "warning", "queue", "A task of queue ", " left files behind",
+	    SEEN_BY_ALL },
 	[PROBLEM_NO_MATCH] = { "NoMatch", "warning", "task", "No worker can run ", "", SEEN_BY_ALL },
 	[PROBLEM_QUEUE_UNSERVED] = { "QueueUnserved", "warning", "queue", "No worker takes tasks of queue ", "",
 	    SEEN_BY_ALL },

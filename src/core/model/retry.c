@@ -196,6 +196,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	for (int i = 0; i < 2; i++)
 		copy->output_files[i] = arena_string(arena, result->output_files[i]);
 	copy->job = job_record_copy(arena, result->job);
+	copy->outcome.left_files = left_files_copy(arena, result->outcome.left_files);
 	copy->message = arena_string(arena, result->message);
 	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);
 	copy->usage = task_usage_copy(arena, &result->usage);

@@ -7,8 +7,10 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/tree/claim.h"
+#include "core/tree/clock.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
@@ -65,6 +67,24 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 	tree->last_end_wall_ms = tree->wall_ms;
 }
 
+/* A change is timed by our own clock. Only for a worker's first report do we depend on that of the worker. */
+static void
+update_left(struct tree *tree, const struct worker *worker, const struct tally *now, int64_t clock_ahead_ms)
+{
+	if (!now->left.at_ms)
+		return;
+	const struct tally *before = tally_of(worker, now->queue);
+	struct queue *queue = queue_find(tree, now->queue);
+	int64_t at_ms = clock_for_deadlines(tree);
+
+	if (!worker->tallies)
+		at_ms = MIN(at_ms, now->left.at_ms - clock_ahead_ms);
+	if (!queue || (before && before->left.at_ms == now->left.at_ms) || at_ms <= queue->left.at_ms)
+		return;
+	queue->left = (struct left_note){ task_id_of(queue->name, now->left.id.seg, now->left.id.token), at_ms };
+	tree->size_changed = true; /* the record of the budget publishes it */
+}
+
 void
 counters_report(struct tree *tree, struct worker *worker, const struct rec_report *report)
 {
@@ -76,6 +96,8 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 		tallies[i].failed = report->counts[i].failed;
 		tallies[i].cancelled = report->counts[i].cancelled;
 		tallies[i].skipped = report->counts[i].skipped;
+		tallies[i].left = report->counts[i].left;
+		update_left(tree, worker, &tallies[i], report->clock_ahead_ms);
 		/* The totals in the first report accumulated before this leader, so they are only the baseline. */
 		if (worker->tallies)
 			update_tally(tree, worker, &tallies[i]);

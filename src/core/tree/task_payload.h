@@ -45,6 +45,7 @@ struct task_payload {
 	/* If the job has hooks and all members have ended: the results of the first that have failed; in arena. */
 	struct rec_result *failed_members;
 	int failed_member_count;
+	struct left_files *left_files; /* for the job's result, without "members"; in arena; NULL = none */
 };
 
 /*

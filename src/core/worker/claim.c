@@ -172,6 +172,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	free(claim->tail);
 	free(claim->result);
 	free(claim->message);
+	arena_free(&claim->left_arena);
 	free(claim->cancelled_by);
 	free(claim->cancel_reason);
 	free(claim);
@@ -237,6 +238,7 @@ claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 
 	assert(claim->state != CLAIM_LEAVING && claim->state != CLAIM_DOOMED);
 	claim->outcome = *outcome;
+	claim->outcome.left_files = left_files_copy(&claim->left_arena, outcome->left_files);
 	free(claim->result);
 	free(claim->reason);
 	free(claim->message);

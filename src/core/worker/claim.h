@@ -92,6 +92,7 @@ struct claim {
 	bool killed;               /* FX_KILL has been sent */
 	bool returning;            /* the attempt is being killed in order to return the task */
 	struct grant *grant;       /* the granted resources while MARKING, RUNNING or DOOMED; otherwise NULL */
+	struct arena left_arena;   /* holds outcome.left_files */
 	char *message;             /* the task's most recent progress message; NULL = none */
 	bool message_due;          /* the claim's znode does not have that message yet */
 	int64_t message_at_ms;     /* earliest time for writing the next message */

@@ -53,6 +53,12 @@ carries_task(const struct claim *claim)
 	return claim->leave == LEAVE_DONE && claim->outcome.state != STATE_DONE;
 }
 
+static bool
+is_scheduled(const struct claim *claim)
+{
+	return payload_of(claim)->hooks && payload_of(claim)->hooks->schedule;
+}
+
 static size_t
 estimate_size(const struct claim *claim, size_t *data)
 {
@@ -73,6 +79,8 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(claim->reason, strlen(claim->reason));
 	if (claim->message)
 		*data += encoded_size(claim->message, strlen(claim->message));
+	if (claim->outcome.left_files)
+		*data += RESULT_BYTES + PATH_BYTES + 6 * left_files_text_bytes(claim->outcome.left_files);
 	if (claim->cancel_read)
 		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON escapes a byte in up to six bytes */
 	if (carries_task(claim))
@@ -226,6 +234,8 @@ finish_resolve(const struct finish *finish, struct resolved *resolved)
 			resolved_add(resolved, n, n);
 		if (claim->leave == LEAVE_DONE)
 			resolved_count(resolved, claim->node.queue, claim->outcome.state);
+		if (claim->leave == LEAVE_DONE && claim->outcome.left_files && !is_scheduled(claim))
+			resolved_note_left(resolved, &claim->node, claim->outcome.ended_wall_ms);
 	}
 }
 

@@ -156,6 +156,13 @@ resolved_count(struct resolved *resolved, const char *queue, enum task_state sta
 }
 
 void
+resolved_note_left(struct resolved *resolved, const struct node *claim, int64_t ended_wall_ms)
+{
+	tally_of(resolved, claim->queue)->left =
+	    (struct left_note){ task_id_of(claim->queue, claim->seg, claim->task.token), ended_wall_ms };
+}
+
+void
 resolved_copy(struct resolved *copy, const struct resolved *resolved)
 {
 	assert(copy != resolved);
@@ -187,6 +194,7 @@ resolved_load(struct resolved *resolved, const struct rec_report *report)
 		tally->failed = count->failed;
 		tally->cancelled = count->cancelled;
 		tally->skipped = count->skipped;
+		tally->left = count->left;
 	}
 }
 
@@ -206,6 +214,7 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 		counts[i].failed = resolved->tallies[i].failed;
 		counts[i].cancelled = resolved->tallies[i].cancelled;
 		counts[i].skipped = resolved->tallies[i].skipped;
+		counts[i].left = resolved->tallies[i].left;
 	}
 	report->low = resolved->low;
 	report->done = ranges;

@@ -14,6 +14,7 @@
 struct tally {
 	char queue[QUEUE_NAME_MAX + 1];
 	uint64_t done, failed, cancelled, skipped;
+	struct left_note left; /* as in struct queue_count */
 };
 
 /* A set of claim numbers, with counters. A zeroed struct is empty. */
@@ -37,6 +38,8 @@ void resolved_return(struct resolved *resolved, uint64_t from, uint64_t to);
 /* Finds the first range of unresolved numbers within from..to. Returns false if all are resolved. */
 bool resolved_gap(const struct resolved *resolved, uint64_t from, uint64_t to, uint64_t *gap_from, uint64_t *gap_to);
 void resolved_count(struct resolved *resolved, const char *queue, enum task_state state);
+/* Records that the task of a claim has left files. */
+void resolved_note_left(struct resolved *resolved, const struct node *claim, int64_t ended_wall_ms);
 /* Makes a deep copy of resolved in *copy, which must not own any memory. */
 void resolved_copy(struct resolved *copy, const struct resolved *resolved);
 /* Replaces the contents of resolved with those of a report. */

@@ -3,7 +3,8 @@
  * problems.c: gathers the facts for the list of problems, and has the method store.problems, which needs only a few.
  *
  * The rules of the core see only the snapshot, so this file then adds the names and causes that cost a read. That
- * happens before schedules and failures join the list, while every id in it is that of a task in the snapshot.
+ * happens before schedules and failures join the list, while every id in it is that of a task in the snapshot,
+ * except for the ended task of FilesLeft.
  */
 #include "config.h"
 
@@ -193,7 +194,7 @@ explain_problems(struct diagnosis *diagnosis, struct problem_list *list)
 	int named = 0;
 
 	for (struct problem *problem = list->first; problem && error == ZKQ_OK; problem = problem->next) {
-		if (!problem->id.token[0]) {
+		if (!problem->id.token[0] || problem->code == PROBLEM_FILES_LEFT) {
 			explain_object(diagnosis, problem);
 		} else if (named < TASKS_NAMED_MAX && call_sees_queue(diagnosis->list.call, problem->id.queue)) {
 			named++;

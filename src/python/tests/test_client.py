@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import warnings
 import zoneinfo
 
 import pytest
@@ -421,6 +422,22 @@ def test_skipped_workers_are_logged(client, caplog, monkeypatch):
     monkeypatch.setattr(type(client), "_submit", submit_with_a_worker_left_out)
     client.graph([{"command": ["true"]}], all_workers=True, where=f"worker=={running}").wait(check=True)
     assert r"skipping worker w9, which is draining\n" in caplog.text
+
+
+def test_left_files(client, tmp_path):
+    script = tmp_path / "backup.sh"
+    script.write_text("#!/bin/sh\necho rows >dump\n")
+    script.chmod(0o755)
+    stage = {"label": "a", "command": "echo rows >dump", "shell": True}
+    for task in client.submit([script]), client.graph([stage]):
+        with pytest.warns(UserWarning, match="left 1 file .*: dump\n.*to fetch them: zkq run") as caught:
+            assert task.wait().wait().ok
+        assert len(caught) == 1 and task.left_files["names"] == ["dump"]
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        assert not client.submit([script], exclude="dump").wait(check=True).left_files
+        assert not client.graph([{**stage, "exclude": "dump"}]).wait(check=True).left_files
+    assert client.run(["pwd"], cwd="~").output() == client.run(["pwd"]).output()
 
 
 def test_killed_orphans(client):

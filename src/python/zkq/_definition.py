@@ -67,6 +67,7 @@ CONTENT_FIELDS = {
     "send_each_base64",
     "share",
     "excluded",
+    "exclude",
 }
 # END fields
 LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "share", "states"}
@@ -247,11 +248,12 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         raise Invalid("array: an index has no leading zeros; remove them, or give padded texts to map()")
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
     members = _list_members(task) if any("{" in path for path in task.get("send", [])) else []
+    exclude = task.pop("exclude", [])
     files = Files(
         task.pop("send", []),
         task.pop("files", {}),
         script,
-        exclude=task.pop("exclude", []),
+        exclude=exclude,
         members=members,
         share=task.pop("share", []),
     )
@@ -260,6 +262,8 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files.description:
         task.update(files.pack())
+    elif exclude:
+        task["excluded"] = exclude
     return task
 
 

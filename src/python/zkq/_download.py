@@ -144,6 +144,7 @@ class Download:
                 if skipped < len(data):
                     yield data[skipped:]
         self._task.info = message.get("task", self._task.info)
+        self._task._warn_of_left_files()
         if "resume" in request and (missed := message.get("missed_attempts")):
             log.warning("task %s: the output of %d attempts may be missing", self._task.id, missed)
         if "incomplete" not in message:

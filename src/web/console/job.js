@@ -212,6 +212,7 @@ export function render({ job, schedule: reply, explanation, member }) {
 	return [
 		heading(job, schedule),
 		failed && errorLine(failed, failed.errors[0]),
+		job.task?.left_files?.message.map(line => h('p.amber', line)),
 		stageSection(job),
 		job.tries && tryTable(job),
 		explained?.next_member?.workers && nextMember(explained.next_member),

@@ -243,6 +243,9 @@ export function render({ explanation, job, schedule, output, errors }) {
 			),
 			h('h1', taskName(task)),
 			stateLine(task),
+			(task.left_files ?? (markOf(task.state) === 'failed' && job?.task?.left_files))?.message?.map(
+				line => h('p.amber', line),
+			),
 			canChange &&
 				controls(
 					[

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "codec/input.h"
+#include "core/model/left_files.h"
 #include "core/model/limits.h"
 #include "files/manifest.h"
 
@@ -53,6 +54,13 @@ enum kept_answer {
 
 /* ---- with the runner ---- */
 
+/* The files that a task has left (left.h). */
+struct left_report {
+	uint32_t count;
+	char names[LEFT_NAMES_MAX][LEFT_NAME_SIZE]; /* the first in alphabetical order; not masked; "" = no more */
+	uint64_t bytes, inodes;                     /* with count: what the directory takes on the disk */
+};
+
 struct transfer_report {
 	struct manifest_report files;
 	uint64_t bytes;               /* files_bytes of the result */
@@ -64,8 +72,10 @@ struct transfer_report {
 	size_t tail_len;
 	uint64_t unpacked_bytes; /* the size of the files in a new directory */
 	uint8_t reusable;        /* not 0 if the record has been written, or if the directory has been restored to it */
-	uint8_t has_kept;        /* not 0 if files have been added to those of kept.h */
-	bool out_of_memory;      /* the helper has exceeded the task's memory limit */
+	uint8_t is_single_file;  /* not 0 if exactly one file has been unpacked, apart from its directories */
+	struct left_report left;
+	uint8_t has_kept;   /* not 0 if files have been added to those of kept.h */
+	bool out_of_memory; /* the helper has exceeded the task's memory limit */
 };
 
 enum transfer_kind {
@@ -86,10 +96,10 @@ enum transfer_fd {
 /* The beginning of a request. The archive follows, and then the strings of enum request_string, each with a NUL. */
 struct transfer_request {
 	enum transfer_kind kind;
-	bool has_fd[TRANSFER_FDS], is_reused;
+	bool has_fd[TRANSFER_FDS], is_reused, finds_left;
 	mode_t umask;
 	uint64_t memory_bytes; /* the limit of the helper, which is that of the task; 0 = none */
-	size_t archive_len, pattern_count, send_each_count, share_count;
+	size_t archive_len, pattern_count, send_each_count, share_count, excluded_count;
 };
 
 enum request_string {
@@ -99,7 +109,8 @@ enum request_string {
 	STRING_ID,
 	STRING_STDOUT,
 	STRING_STDERR,
-	STRING_LIST, /* the patterns; the paths of send_each and of share follow, and each list ends with "" */
+	STRING_SCRIPT,
+	STRING_LIST, /* the patterns; send_each, share and excluded follow, and each list ends with "" */
 };
 
 struct transfer_reply {

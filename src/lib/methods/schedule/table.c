@@ -28,11 +28,16 @@ static void
 on_live_result(void *context, const struct zk_reply *reply)
 {
 	const struct update *update = context;
+	const struct rec_result *result = &reply->record.result;
+	struct rec_cursor *table = update->tables[reply->arg];
+	const char *token = reply->node.task.token;
 
-	if (has_record(reply))
-		run_table_end_try(update->arena, update->tables[reply->arg], reply->node.task.token,
-		    reply->record.result.outcome.state, reply->stat.ctime_ms,
-		    run_table_duration_ms(&reply->record.result), reply->record.result.date);
+	if (!has_record(reply))
+		return;
+	run_table_note_left_files(table, token, result->outcome.state, result->outcome.left_files != NULL,
+	    reply->stat.ctime_ms);
+	run_table_end_try(update->arena, table, token, result->outcome.state, reply->stat.ctime_ms,
+	    run_table_duration_ms(result), result->date);
 }
 
 int

@@ -36,7 +36,7 @@
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
 	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
-	"date time_of_day job given_up from_history"
+	"date time_of_day job given_up from_history left_files"
 
 /* A job can have a million members, so each state is encoded as one character; see api/console.json. */
 enum symbol {

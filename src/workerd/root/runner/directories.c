@@ -32,6 +32,7 @@
 #include "io/random.h"
 #include "io/thread_call.h"
 #include "workerd/common/cache.h"
+#include "workerd/root/runner/attempt/left_directories.h"
 #include "workerd/root/runner/attempt/scratch.h"
 #include "workerd/root/runner/attempt/uploads.h"
 
@@ -554,8 +555,10 @@ on_checked(void *context)
 		dirs->conf.renewed(dirs->conf.context);
 	update_room(dirs);
 	dirs->conf.seen(dirs->conf.context, find_problem(dirs), dirs->space.bytes, dirs->space.bytes_total);
-	if (!dirs->problem[0])
+	if (!dirs->problem[0]) {
+		left_directories_trim();
 		clean_when_due(dirs);
+	}
 	if (dirs->problem[0] || dirs->again)
 		timer_set(dirs->timer, dirs->again ? RECHECK_MS : CHECK_INTERVAL_MS);
 	else if (dirs->room == ROOM_EXHAUSTED)
@@ -599,7 +602,13 @@ directories_begin(struct directories *dirs, struct event_base *base, const char 
 	dirs->timer = timer_new(base, on_timer, dirs);
 	dirs->checker = thread_call_new(base, check_all, on_checked, dirs);
 	dirs->cleaner = thread_call_new(base, clean_logs, on_cleaned, dirs);
-	if (!dirs->checker || !dirs->cleaner)
+	const struct left_directories_conf left = { .scratch_fd = dirs->scratch_fd,
+		.logs_fd = dirs->logs_fd,
+		.min_free_bytes = dirs->conf.min_free_bytes + dirs->conf.min_free_bytes / 2,
+		.on_discarded = dirs->conf.stale,
+		.context = dirs->conf.context };
+
+	if (!dirs->checker || !dirs->cleaner || !left_directories_begin(base, &left))
 		return false;
 	directories_check(dirs, false);
 	return true;

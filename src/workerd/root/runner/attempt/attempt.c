@@ -26,6 +26,7 @@
 #include "io/timer.h"
 #include "workerd/root/runner/attempt/attempt_outcome.h"
 #include "workerd/root/runner/attempt/attempt_start.h"
+#include "workerd/root/runner/attempt/left_check.h"
 #include "workerd/root/runner/attempt/scratch.h"
 #include "workerd/root/runner/attempt/stager_client.h"
 #include "workerd/root/runner/attempt/terminate.h"
@@ -414,6 +415,7 @@ on_io_event(void *context, enum task_io_event event)
 	} else if (event == TASK_IO_FINISHED) {
 		copy_message(attempt);
 		attempt_outcome_add_output(attempt);
+		left_check_finish(attempt);
 		const struct upload_marker *marker = task_io_upload(attempt->io);
 		attempt->io = NULL;
 		upload_and_end(attempt, marker);
@@ -524,6 +526,7 @@ on_packed(void *context, const struct transfer_report *report)
 		attempt->directory->is_restored = report->reusable && attempt_start_may_pass_on(attempt);
 	if (!attempt_outcome_blames_machine(attempt, report) || !attempt_state_postpone_packing(&attempt->state)) {
 		attempt_outcome_add_files(attempt, report);
+		left_check_take_report(attempt, report);
 		finish_output(attempt);
 	} else if (attempt_outcome_note_delay(attempt, report)) {
 		notify_host(attempt, NEWS_MESSAGE);

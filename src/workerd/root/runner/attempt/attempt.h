@@ -134,7 +134,7 @@ struct attempt {
 
 	/* Files */
 	struct task_io *io;                  /* NULL from UPLOADING on */
-	struct scratch_directory *directory; /* belongs to io, and may be used until FINISHING; NULL = none */
+	struct scratch_directory *directory; /* belongs to io, and may be used until TASK_IO_FINISHED; or NULL */
 	struct staging *staging;             /* NULL unless UNPACKING */
 	struct transfer *transfer;           /* NULL unless PACKING */
 	struct upload *upload;               /* NULL unless UPLOADING */

@@ -29,6 +29,7 @@
 #include "workerd/root/runner/attempt/container.h"
 #include "workerd/root/runner/attempt/environment.h"
 #include "workerd/root/runner/attempt/gpus.h"
+#include "workerd/root/runner/attempt/left_check.h"
 #include "workerd/root/runner/attempt/scratch.h"
 #include "workerd/root/runner/attempt/stager_client.h"
 #include "workerd/root/runner/attempt/uploads.h"
@@ -250,11 +251,13 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 	const struct scratch_directory *directory = attempt->directory;
 	const bool restores = attempt_start_may_pass_on(attempt);
 	const bool checks_shared = attempt->spec.share && attempt->outcome.state == STATE_DONE;
+	const bool finds_left = left_check_applies(attempt);
 	/* A stage that had nothing to do returns no files. */
 	const char *const *patterns = attempt->outcome.state == STATE_SKIPPED ? NULL : attempt->spec.returns;
 
 	assert(!attempt->transfer);
-	if (process->error->error || interrupted || !(patterns || reads_output || restores || checks_shared))
+	if (process->error->error || interrupted ||
+	    !(patterns || reads_output || restores || checks_shared || finds_left))
 		return;
 	const int stager_fd = patterns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,
@@ -273,6 +276,9 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		.context = attempt,
 		.id = attempt->id,
 		.patterns = patterns,
+		.finds_left = finds_left,
+		.script = finds_left ? left_check_script(attempt) : NULL,
+		.excluded = finds_left ? attempt->spec.excluded : NULL,
 		.output_files = { reads_output ? attempt->output_files[0] : NULL,
 		    reads_output ? attempt->output_files[1] : NULL },
 	    });

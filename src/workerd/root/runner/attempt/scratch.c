@@ -176,6 +176,26 @@ parse_owner(const char *name, struct identity *owner)
 	return geteuid() != 0 || (ids && sscanf(ids, "_%u_%u", &owner->uid, &owner->gid) == 2);
 }
 
+/* Removes a directory if it is empty, and otherwise adds it to the list. */
+static void
+add_stale(struct scratch_directory **list, int scratch_fd, const char *name)
+{
+	struct scratch_directory *directory = new_directory();
+	struct identity *owner = &directory->confinement.identity;
+
+	directory->scratch_fd = scratch_fd;
+	snprintf(directory->name, sizeof directory->name, "%s", name);
+	scratch_close_directory(directory);
+	if (!directory->name[0] || !parse_owner(directory->name, owner) ||
+	    (owner->uid != 0 && !spawn_guards_memory())) {
+		free_directory(directory);
+		return;
+	}
+	directory->is_stale = true;
+	LL_PREPEND(*list, directory);
+	stale_count++;
+}
+
 struct scratch_directory *
 scratch_remove_stale(int scratch_fd, const char *inc)
 {
@@ -184,26 +204,27 @@ scratch_remove_stale(int scratch_fd, const char *inc)
 
 	if (!entries)
 		return NULL;
-	for (const struct dirent *entry; (entry = readdir(entries));) {
-		if (!is_stale(entry->d_name, inc) || unlinkat(scratch_fd, entry->d_name, 0) == 0)
-			continue;
-		struct scratch_directory *directory = new_directory();
-		struct identity *owner = &directory->confinement.identity;
-
-		directory->scratch_fd = scratch_fd;
-		snprintf(directory->name, sizeof directory->name, "%s", entry->d_name);
-		scratch_close_directory(directory);
-		if (!directory->name[0] || !parse_owner(directory->name, owner) ||
-		    (owner->uid != 0 && !spawn_guards_memory())) {
-			free_directory(directory);
-			continue;
-		}
-		directory->is_stale = true;
-		LL_PREPEND(list, directory);
-		stale_count++;
-	}
+	for (const struct dirent *entry; (entry = readdir(entries));)
+		if (is_stale(entry->d_name, inc) && unlinkat(scratch_fd, entry->d_name, 0) != 0)
+			add_stale(&list, scratch_fd, entry->d_name);
 	closedir(entries);
 	return list;
+}
+
+void
+scratch_discard(struct scratch_directory **list, int scratch_fd, int from_fd, const char *name, uid_t uid, gid_t gid)
+{
+	char stale[NAME_MAX + 1];
+
+	snprintf(stale, sizeof stale, UNREMOVED "%s_%u_%u", name, uid, gid);
+	if (renameat(from_fd, name, scratch_fd, stale) == 0)
+		add_stale(list, scratch_fd, stale);
+}
+
+bool
+scratch_is_removing(void)
+{
+	return stale_count > 0;
 }
 
 /* Runs in a thread. Only the runner may remove the directory itself. */

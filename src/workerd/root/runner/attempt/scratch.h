@@ -25,16 +25,19 @@
 #include "workerd/root/runner/attempt/confinement.h"
 
 struct event_base;
+struct left_directory;
 struct timer;
 
 /* The scratch directory of a task. It belongs to the runner's loop, except while a function below blocks on it. */
 struct scratch_directory {
-	char key[SHA256_TEXT_SIZE]; /* identifies the job and the files that all its members get; "" = never reused */
-	bool is_reused;             /* an earlier task has left those files in it */
-	bool is_recorded;           /* record_fd describes them */
-	bool is_restored;           /* it has only those files again, so it can be a spare */
-	uint64_t bytes;             /* of its files, as a transfer has reported them */
-	int given_fd, record_fd;    /* files without names, for changes.h and reuse.h; -1 = none */
+	char key[SHA256_TEXT_SIZE];  /* identifies the job and the files that all its members get; "" = never reused */
+	bool is_reused;              /* an earlier task has left those files in it */
+	bool is_recorded;            /* record_fd describes them */
+	bool is_restored;            /* it has only those files again, so it can be a spare */
+	bool has_single_file;        /* only one file has been unpacked into it */
+	struct left_directory *left; /* it is to be kept (left_directories.h); in arena; NULL = no */
+	uint64_t bytes;              /* of its files, as a transfer has reported them */
+	int given_fd, record_fd;     /* files without names, for changes.h and reuse.h; -1 = none */
 
 	/* Private: */
 	int scratch_fd;
@@ -85,6 +88,14 @@ void scratch_close_directory(struct scratch_directory *directory);
  * the current runner. Returns a list of the other directories for scratch_release(), or NULL.
  */
 struct scratch_directory *scratch_remove_stale(int scratch_fd, const char *inc);
+/*
+ * Moves the directory name below from_fd, which belongs to uid and gid, to where it is removed like those of
+ * scratch_remove_stale(). Adds it to such a list, which may be empty. name has no "_", and is never used again.
+ */
+void scratch_discard(struct scratch_directory **list, int scratch_fd, int from_fd, const char *name, uid_t uid,
+    gid_t gid);
+/* Returns whether the removal of a directory of those lists has not ended. Does not block. */
+bool scratch_is_removing(void);
 
 /* ---- the runner's loop ---- */
 

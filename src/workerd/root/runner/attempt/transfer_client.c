@@ -182,6 +182,8 @@ read_reply(struct transfer *transfer, unsigned state)
 	report->files.message[sizeof report->files.message - 1] = '\0';
 	report->warning[sizeof report->warning - 1] = report->sha256[sizeof report->sha256 - 1] = '\0';
 	report->damaged[sizeof report->damaged - 1] = '\0';
+	for (int i = 0; i < LEFT_NAMES_MAX; i++)
+		report->left.names[i][LEFT_NAME_SIZE - 1] = '\0';
 	report->out_of_memory = false;
 	return report->tail_len <= sizeof report->tail && report->files.status <= MANIFEST_FAILED &&
 	    report->bytes <= INT64_MAX && (!report->bytes || sha256_ok(report->sha256));
@@ -324,6 +326,7 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	memset(&request, 0, sizeof request); /* the padding must not show our memory */
 	request.kind = conf->kind;
 	request.is_reused = conf->is_reused;
+	request.finds_left = conf->finds_left;
 	request.umask = conf->umask;
 	request.memory_bytes = conf->confinement->memory_bytes;
 	request.archive_len = conf->archive_len;
@@ -339,9 +342,11 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	write_string(out, conf->id);
 	write_string(out, conf->output_files[0]);
 	write_string(out, conf->output_files[1]);
+	write_string(out, conf->script);
 	request.pattern_count = write_list(out, conf->patterns);
 	request.send_each_count = write_list(out, conf->send_each);
 	request.share_count = write_list(out, conf->share);
+	request.excluded_count = write_list(out, conf->excluded);
 	if (ferror(out) || fclose(out) != 0)
 		out_of_memory();
 	fds[0] = spawn_input(memcpy(data, &request, sizeof request), *size);
@@ -367,8 +372,10 @@ send_to_idle(const struct transfer_conf *conf, const int *fds, int count)
 static int
 choose_timeout(const struct transfer_conf *conf)
 {
+	const bool walks = conf->patterns || conf->share || conf->finds_left || conf->fds[TRANSFER_RECORD] > 0;
+
 	if (conf->kind == TRANSFER_COLLECT)
-		return conf->patterns || conf->share || conf->fds[TRANSFER_RECORD] > 0 ? PACK_POLLS : TAIL_POLLS;
+		return walks ? PACK_POLLS : TAIL_POLLS;
 	return conf->kind == TRANSFER_UNPACK ? UNPACK_POLLS : REMOVE_POLLS;
 }
 

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * left.c: finds the files that a task has left; see left.h.
+ */
+#include "config.h"
+
+#include "workerd/unprivileged/transfer/left.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/members.h"
+#include "core/util/alloc.h"
+#include "files/manifest.h"
+#include "io/directory.h"
+
+#define DEPTH_MAX 200 /* each level takes a descriptor */
+
+struct search {
+	const char *top;
+	char *script;
+	json_t *excluded;
+	dev_t device;
+	bool removes; /* the ignored entries */
+	struct left_report *report;
+};
+
+static void
+add_name(struct left_report *report, const char *path)
+{
+	char name[LEFT_NAME_SIZE];
+	int place = 0;
+
+	report->count++;
+	snprintf(name, sizeof name, "%s", path);
+	while (place < LEFT_NAMES_MAX && report->names[place][0] && strcmp(report->names[place], name) < 0)
+		place++;
+	if (place == LEFT_NAMES_MAX)
+		return;
+	memmove(report->names + place + 1, report->names + place, (size_t)(LEFT_NAMES_MAX - place - 1) * sizeof name);
+	memcpy(report->names[place], name, sizeof name);
+}
+
+static void
+remove_entry(const struct search *search, int parent, const char *name, const char *path)
+{
+	if (unlinkat(parent, name, 0) == 0 || errno != EISDIR)
+		return;
+	char *absolute = xasprintf("%s/%s", search->top, path);
+
+	if (directory_remove_contents(absolute))
+		unlinkat(parent, name, AT_REMOVEDIR);
+	free(absolute);
+}
+
+static void search_entry(struct search *search, int parent, const char *name, const char *path, int depth);
+
+/* Returns false if the directory cannot be read. */
+static bool
+search_directory(struct search *search, int parent, const char *name, const char *path, int depth)
+{
+	DIR *directory = depth < DEPTH_MAX ? directory_list(parent, name) : NULL;
+
+	if (!directory)
+		return false;
+	for (const struct dirent *child; (child = readdir(directory));) {
+		if (strcmp(child->d_name, ".") == 0 || strcmp(child->d_name, "..") == 0)
+			continue;
+		char *child_path = xasprintf("%s%s%s", path, path[0] ? "/" : "", child->d_name);
+		const bool is_ignored =
+		    strcmp(child_path, search->script) == 0 || path_is_excluded(search->excluded, child_path);
+
+		if (is_ignored && search->removes)
+			remove_entry(search, dirfd(directory), child->d_name, child_path);
+		else if (!is_ignored)
+			search_entry(search, dirfd(directory), child->d_name, child_path, depth + 1);
+		free(child_path);
+	}
+	closedir(directory);
+	return true;
+}
+
+static void
+search_entry(struct search *search, int parent, const char *name, const char *path, int depth)
+{
+	struct stat file;
+
+	if (fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
+		if (errno != ENOENT)
+			add_name(search->report, path[0] ? path : ".");
+		return;
+	}
+	if (depth == 0)
+		search->device = file.st_dev;
+	search->report->inodes++;
+	search->report->bytes += (uint64_t)file.st_blocks * 512;
+	if (S_ISREG(file.st_mode) && file.st_size > 0)
+		add_name(search->report, path);
+	if (!S_ISDIR(file.st_mode) || file.st_dev != search->device)
+		return;
+	if ((file.st_mode & (S_IRUSR | S_IXUSR)) != (S_IRUSR | S_IXUSR))
+		fchmodat(parent, name, (file.st_mode & ALLPERMS) | S_IRUSR | S_IXUSR, 0);
+	if (!search_directory(search, parent, name, path, depth))
+		add_name(search->report, path[0] ? path : ".");
+}
+
+void
+left_find(const char *directory, const char *script, char *const *excluded, struct left_report *report)
+{
+	struct search search = { .top = directory, .script = path_normalize(script), .report = report };
+
+	if (*excluded)
+		search.excluded = json_array();
+	for (; *excluded; excluded++)
+		add_string(search.excluded, *excluded);
+	search_entry(&search, AT_FDCWD, directory, "", 0);
+	if (report->count > 0) {
+		/* The task may have opened the directory to others, or have made it impossible to move. */
+		chmod(directory, S_IRWXU);
+		search.removes = true;
+		memset(report, 0, sizeof *report);
+		search_entry(&search, AT_FDCWD, directory, "", 0);
+	}
+	json_decref(search.excluded);
+	free(search.script);
+}

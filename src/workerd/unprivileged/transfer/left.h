@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * left.h: in a transfer (transfer.h), finds the files that a task has left in its scratch directory.
+ */
+#pragma once
+
+#include "workerd/common/transfer_protocol.h"
+
+/*
+ * Counts the regular files below directory that are not empty, in a report that is zeroed. A directory that cannot be
+ * searched counts as a file. The path script, which may be "", and whatever the NULL-terminated patterns exclude are
+ * ignored. If there are files, this removes the ignored ones, so that only the others are kept. Blocks on the disk.
+ */
+void left_find(const char *directory, const char *script, char *const *excluded, struct left_report *report);
