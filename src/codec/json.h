@@ -139,6 +139,12 @@ struct task_spec {
 	bool dated;               /* the try is dated although it has no when.turn; see "Runs" in PROTOCOL.md */
 	const char *key;          /* idempotency key, NULL = none; decoded but never encoded */
 	int64_t at_wall_ms;       /* time of submission; 0 = unset */
+	/* The old defaults that decoding has filled in, and that are not encoded; see json_defaults.h. */
+	struct {
+		bool is_old; /* the task has the old defaults, even if it states all of their fields */
+		bool orphans, cwd;
+		bool interpreter; /* the shell text counts as beginning with "#!/bin/sh" */
+	} implied;
 };
 
 /* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */

@@ -8,6 +8,7 @@ libcodec_a_SOURCES = \
 	%D%/hash.c %D%/hash.h \
 	%D%/input.c %D%/input.h \
 	%D%/json.c %D%/json.h \
+	%D%/json_defaults.c %D%/json_defaults.h \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
 	%D%/json_given_up.c %D%/json_given_up.h \

@@ -16,15 +16,22 @@
 #define BLANK " \t"
 #define OWN_WORDS 12 /* room for the words that are added to the "#!" line and the arguments */
 /*
- * Passes its arguments to a shell with pipefail, which dash has only since 0.5.13. The options of bash make it treat
- * echo and $(...) as dash does, so that a pipe does not change the meaning of the other lines.
+ * The parts of the scripts that pass their arguments to a shell. The options of bash make it treat $(...) as sh does,
+ * and "escapes" is -O if its echo is to expand backslashes.
  */
-#define FIND_PIPEFAIL \
-	"command set -o pipefail 2>/dev/null && exec /bin/sh \"$@\"; " \
+#define USE_SH "exec /bin/sh \"$@\"; "
+#define TRY_BASH(escapes) \
 	"for shell in /bin/bash bash; do command -v $shell >/dev/null && " \
-	"exec $shell --norc -O inherit_errexit -O xpg_echo \"$@\"; done; " \
+	"exec $shell --norc -O inherit_errexit " escapes " xpg_echo \"$@\"; done; "
+#define TRY_SH_WITH_PIPEFAIL "command set -o pipefail 2>/dev/null && " USE_SH
+#define LACK_PIPEFAIL \
 	"echo 'zkq: error: the shell text has a pipe, but /bin/sh lacks pipefail and bash is missing; " \
 	"install bash, or use the command sh -ec TEXT, which ignores failures within a pipe' >&2; exit 126"
+#define PREFER_BASH \
+	"[ \"${BASH_VERSINFO-}\" ] && " USE_SH \
+	"case $(echo '\\t') in *t) zkq_echo=+O ;; *) zkq_echo=-O ;; esac; " TRY_BASH("$zkq_echo")
+/* For a text that names sh, and has a pipe. dash has pipefail only since 0.5.13. */
+#define FIND_PIPEFAIL TRY_SH_WITH_PIPEFAIL TRY_BASH("-O") LACK_PIPEFAIL
 
 bool
 program_is_one_of(const char *program, const char *names)
@@ -45,11 +52,17 @@ struct command {
 	const char *interpreter; /* the word that names it */
 };
 
+bool
+shell_text_has_interpreter(const char *text)
+{
+	return strncmp(text, "#!", 2) == 0;
+}
+
 /* Returns the words of the text's "#!" line, or else /bin/sh, with room for that many more words. */
 static struct command
 read_interpreter(struct arena *arena, const char *text, size_t room)
 {
-	const size_t len = strncmp(text, "#!", 2) == 0 ? strcspn(text + 2, "\n") : 0;
+	const size_t len = shell_text_has_interpreter(text) ? strcspn(text + 2, "\n") : 0;
 	struct command command = { .words = arena_alloc(arena, (len / 2 + 2 + room) * sizeof *command.words) };
 	char *line = arena_alloc(arena, len + 1), *rest;
 
@@ -102,7 +115,7 @@ prepend_launcher(struct command *command, int count, const char *script)
 }
 
 static void
-pass_to_shell(struct command *command, const char *text)
+pass_to_shell(struct command *command, const char *text, bool prefers_bash)
 {
 	const bool has_pipe = shell_text_has_pipe(text), is_sh = program_is_one_of(command->interpreter, "sh");
 	const char *last = command->words[command->count - 1];
@@ -115,7 +128,10 @@ pass_to_shell(struct command *command, const char *text)
 	if (has_pipe)
 		append_words(command, (const char *[]){ "-o", "pipefail", NULL });
 	append_words(command, (const char *[]){ "-ec", "--", text, "sh", NULL });
-	if (has_pipe && is_sh)
+	if (prefers_bash)
+		prepend_launcher(command, 1,
+		    has_pipe ? PREFER_BASH TRY_SH_WITH_PIPEFAIL LACK_PIPEFAIL : PREFER_BASH USE_SH);
+	else if (has_pipe && is_sh)
 		prepend_launcher(command, position + 1, FIND_PIPEFAIL);
 }
 
@@ -140,7 +156,7 @@ shell_text_command(struct arena *arena, const struct task_spec *spec)
 		count++;
 	struct command command = read_interpreter(arena, text, count + OWN_WORDS);
 	if (program_is_one_of(command.interpreter, POSIX_SHELLS))
-		pass_to_shell(&command, text);
+		pass_to_shell(&command, text, !shell_text_has_interpreter(text) && !spec->implied.interpreter);
 	else
 		pass_as_file(arena, &command, text);
 	if (count > SHELL_ARGS_WORD)

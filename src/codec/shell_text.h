@@ -13,6 +13,8 @@
 
 /* Returns whether the base name of program is one of names, which are separated by spaces. */
 bool program_is_one_of(const char *program, const char *names);
+/* Returns whether the text begins with "#!". */
+bool shell_text_has_interpreter(const char *text);
 /* Returns whether a POSIX shell runs the text, because it has no "#!" line or one that names such a shell. */
 bool shell_text_is_posix(struct arena *arena, const char *text);
 /* Returns whether the text has a | that is not part of ||. It may be quoted, because eval can still make it a pipe. */

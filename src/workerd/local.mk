@@ -18,6 +18,7 @@ libworkerd_a_SOURCES = \
 	%D%/root/runner/attempt/attempt_outcome.c %D%/root/runner/attempt/attempt_outcome.h \
 	%D%/root/runner/attempt/attempt_start.c %D%/root/runner/attempt/attempt_start.h \
 	%D%/root/runner/attempt/attempt_state.c %D%/root/runner/attempt/attempt_state.h \
+	%D%/root/runner/attempt/background.c %D%/root/runner/attempt/background.h \
 	%D%/root/runner/attempt/confinement.c %D%/root/runner/attempt/confinement.h \
 	%D%/root/runner/attempt/container.c %D%/root/runner/attempt/container.h \
 	%D%/root/runner/attempt/environment.c %D%/root/runner/attempt/environment.h \

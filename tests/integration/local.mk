@@ -234,6 +234,7 @@ EXTRA_DIST += \
 	%D%/stored/__init__.py \
 	%D%/stored/fixtures \
 	%D%/stored/make-fixture \
+	%D%/stored/test_old_defaults.py \
 	%D%/stored/test_releases.py \
 	%D%/tasks/__init__.py \
 	%D%/tasks/test_cancel.py \
@@ -256,6 +257,7 @@ EXTRA_DIST += \
 	%D%/versions/test_work.py \
 	%D%/worker/__init__.py \
 	%D%/worker/oom_events.c \
+	%D%/worker/test_background.py \
 	%D%/worker/test_blocked_io.py \
 	%D%/worker/test_cgroup_limits.py \
 	%D%/worker/test_containers.py \

@@ -137,7 +137,8 @@ START_TEST(batches_fill_several_segments)
 	ck_assert_str_eq(get_string(item_at(9), "id"), ids[9]);
 	ck_assert(id_parse(ids[1999], &last));
 	ck_assert_uint_ge(last.seg, 2);
-	ck_assert_str_eq(select_as(ids[1234], "state task"), "waiting:{\"argv\":[\"true\"],\"by\":\"anna@desk\"}");
+	ck_assert_str_eq(select_as(ids[1234], "state task"),
+	    "waiting:{\"argv\":[\"true\"],\"by\":\"anna@desk\",\"lineage\":{\"defaults\":2}}");
 }
 END_TEST
 

@@ -153,6 +153,49 @@ START_TEST(packing_is_repeated_for_ten_minutes)
 }
 END_TEST
 
+/* Returns the number of polls until the background processes are to be stopped, or 0 if that takes more than 1000. */
+static int
+count_polls_of_wait(struct attempt_state *state)
+{
+	for (int polls = 1; polls <= 1000; polls++)
+		if (attempt_state_poll(state) == ACTION_STOP_BACKGROUND)
+			return polls;
+	return 0;
+}
+
+START_TEST(wait_for_background_is_bounded_unless_paused)
+{
+	struct attempt_state state = { .phase = ATTEMPT_RUNNING };
+
+	ck_assert_int_eq(count_polls_of_wait(&state), 0);
+	attempt_state_begin_wait(&state, 120);
+	ck_assert(attempt_state_is_waiting(&state) && attempt_state_has_processes(&state));
+	ck_assert(!attempt_state_has_main(&state));
+	/* The first poll can come at once, so 120 polls are not yet 120 seconds. */
+	ck_assert_int_eq(count_polls_of_wait(&state), 121);
+	attempt_state_enter(&state, ATTEMPT_PAUSED);
+	ck_assert_int_eq(count_polls_of_wait(&state), 0);
+	attempt_state_enter(&state, ATTEMPT_RUNNING);
+	ck_assert_int_eq(count_polls_of_wait(&state), 121);
+	attempt_state_enter(&state, ATTEMPT_CLEARING);
+	ck_assert_int_eq(count_polls_of_wait(&state), 0);
+}
+END_TEST
+
+START_TEST(any_verdict_applies_to_a_wait_that_was_cut_short)
+{
+	struct attempt_state state = { .phase = ATTEMPT_RUNNING };
+
+	attempt_state_begin_wait(&state, 120);
+	if (_i > VERDICT_NONE)
+		attempt_state_impose(&state, (struct verdict){ _i, STATE_LOST, END_LEASE_EXPIRED });
+	attempt_state_enter(&state, ATTEMPT_CLEARING);
+	ck_assert_int_eq(attempt_state_verdict(&state, 0) != NULL, _i == VERDICT_ALWAYS);
+	attempt_state_cut_short(&state);
+	ck_assert_int_eq(attempt_state_verdict(&state, 0) != NULL, _i != VERDICT_NONE);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -166,6 +209,8 @@ main(void)
 	tcase_add_test(tcase, unkillable_process_is_reported_once);
 	tcase_add_test(tcase, marks_are_restored_within_seconds);
 	tcase_add_loop_test(tcase, packing_is_repeated_for_ten_minutes, 0, 2);
+	tcase_add_test(tcase, wait_for_background_is_bounded_unless_paused);
+	tcase_add_loop_test(tcase, any_verdict_applies_to_a_wait_that_was_cut_short, 0, VERDICT_ALWAYS + 1);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	const int failed = srunner_ntests_failed(runner);

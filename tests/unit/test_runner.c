@@ -282,6 +282,7 @@ task(const char *script)
 	message.start.spec.argv = argv;
 	message.start.spec.env = env;
 	message.start.spec.kill_grace_ms = 100;
+	message.start.spec.orphans = "kill";
 	return message;
 }
 

@@ -64,6 +64,25 @@ look_at(int64_t now_s)
 	} while (0)
 #define LAST decided.cursor.runs[decided.cursor.run_count - 1]
 
+START_TEST(test_reported_overlap)
+{
+	schedule.reports_overlap = true;
+	look_at(10);
+	facts.live_task = &facts.next;
+	look_at(20);
+	CAME_TO(0, 20, 30, 1, 0, 1);
+	ck_assert(LAST.reason == NO_TASK_OVERRUN && LAST.open);
+	ck_assert(decided.newly_missed == 1 && decided.last_missed.at_ms == 20000);
+	schedule.overlap = OVERLAP_QUEUE; /* as a client of 1.2 leaves it */
+	look_at(30);
+	CAME_TO(0, 30, 40, 1, 1, 1);
+	ck_assert(LAST.reason == NO_TASK_OVERLAP && !LAST.open && decided.newly_missed == 0);
+	facts.live_task = NULL;
+	look_at(40);
+	ck_assert_int_eq(decided.missed, 1);
+}
+END_TEST
+
 START_TEST(test_consecutive_runs)
 {
 	look_at(7);
@@ -402,6 +421,7 @@ main(void)
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, test_consecutive_runs);
+	tcase_add_test(tcase, test_reported_overlap);
 	tcase_add_test(tcase, test_catch_up);
 	tcase_add_test(tcase, test_backlog);
 	tcase_add_loop_test(tcase, test_catch_up_all_waits_for_room, 0, 2);

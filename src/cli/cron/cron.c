@@ -24,9 +24,9 @@ const char *cron_queue;
 static const char *
 check_overlap(const char *text)
 {
-	if (text[0] && has_word(OVERLAP_KEYWORDS(KEYWORD_TEXT), text))
+	if (text[0] && has_word(OVERLAP_CHOICES, text))
 		return NULL;
-	return "must be skip, allow, queue or replace";
+	return "must be report, skip, allow, queue or replace";
 }
 
 static const char *
@@ -55,11 +55,11 @@ const struct option_row cron_options[] = {
 	    .help = "time zone, such as Europe/Berlin (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
-	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
+	    .words = OVERLAP_CHOICES,
 	    .kind = OPTION_TEXT,
 	    .check = check_overlap,
 	    .last_wins = true,
-	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
+	    .help = "if the previous run is still active: report (the default), skip, allow, queue or replace" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),

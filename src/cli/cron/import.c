@@ -51,11 +51,11 @@ static const struct option_row options[] = {
 	    .help = "time zone of lines without CRON_TZ (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
-	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
+	    .words = OVERLAP_CHOICES,
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
 	    .last_wins = true,
-	    .help = "see 'zkq cron set' (default: skip; cron(8) behaves like allow)" },
+	    .help = "see 'zkq cron set' (default: report; cron(8) behaves like allow)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
@@ -333,7 +333,7 @@ report_general_differences(void)
 	if (!crontab.mail_reported && !json_object_get(common_task, "notify"))
 		cli_message("unlike cron, they send no mail without MAILTO (see --notify)");
 	if (!overlap)
-		cli_message("unlike cron, a run is skipped while the previous one is unfinished (see --overlap)");
+		cli_message("unlike cron, a run is missed while the previous one is unfinished (see --overlap)");
 	if (!catch_up)
 		cli_message("unlike cron, the last run missed in an outage starts late (see --catch-up)");
 	if (!json_object_get(common_task, "mode"))

@@ -331,6 +331,11 @@ print_next_steps(FILE *out, const json_t *event)
 		print_remedy(out, event, id);
 	if (!schedule)
 		return;
+	if (has_string(event, "event", "missed") && has_string(event, "reason_code", "Overrun")) {
+		print_line(out, "Run it:       zkq cron run -Q %s --date %s %s", queue,
+		    get_word(event, "scheduled_time", "WHEN"), schedule);
+		print_line(out, "Never report: zkq cron set -Q %s --overlap=skip %s", queue, schedule);
+	}
 	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, schedule);
 	print_line(out, "Schedule:     zkq cron show -Q %s %s", queue, schedule);
 }

@@ -274,6 +274,7 @@ struct core_event {
 			const char *text;      /* progress message; NULL = the message was cleared */
 			double paused_seconds; /* total of the attempt's pauses that have ended */
 			struct limit_change limit;
+			bool waits_for_background; /* as in struct rec_started */
 		} progress;
 		struct ev_unkillable {
 			uint64_t n;

@@ -65,6 +65,9 @@ retry_decide(const struct retry_policy *policy, const struct rec_retry *past, co
 		return decide_restart(policy, past, outcome, rng);
 	if (!policy || (outcome->state != STATE_FAILED && outcome->state != STATE_TIMEOUT))
 		return decision;
+	/* The command has done its work, and would leave the same processes again. */
+	if (outcome->reason_code == END_BACKGROUND_KILLED)
+		return decision;
 	const bool included = !policy->on.given || end_set_has(&policy->on, outcome);
 	const bool excluded = policy->not_on.given && end_set_has(&policy->not_on, outcome);
 

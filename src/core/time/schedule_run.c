@@ -261,6 +261,21 @@ is_prevented_by_overlap(const struct schedule_run_input *input, int64_t at_s)
 	return input->live_task && input->schedule->overlap != OVERLAP_ALLOW && !may_follow(input, at_s);
 }
 
+static void
+skip_overlapping_runs(struct arena *arena, const struct schedule_run_input *input,
+    struct schedule_run_decision *decision, const int64_t *due, int count)
+{
+	const char *why = arena_printf(arena, "%s had not ended", task_id_format(arena, input->live_task));
+	const bool is_reported = input->schedule->reports_overlap && input->schedule->overlap == OVERLAP_SKIP;
+
+	add_no_tasks(arena, decision, due, count, is_reported ? NO_TASK_OVERRUN : NO_TASK_OVERLAP, why);
+	if (is_reported)
+		count_missed(decision, count,
+		    (struct rec_run){ .at_ms = due[count - 1] * 1000, .why = why, .reason = NO_TASK_OVERRUN });
+	else
+		decision->cursor.skipped += count;
+}
+
 static bool
 waits_for_followed(const struct schedule_run_input *input, int64_t at_ms)
 {
@@ -350,13 +365,14 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		decision->next_ms = input->now_ms + QUEUE_FULL_RETRY_MS;
 		return at;
 	}
-	if (paused || is_prevented_by_overlap(input, due[at])) {
-		why = paused ? "the schedule was paused"
-			     : arena_printf(arena, "%s had not ended", task_id_format(arena, input->live_task));
+	if (paused) {
 		cursor->skipped += count - at;
-		if (paused)
-			cursor->paused_ms = due[count - 1] * 1000;
-		add_no_tasks(arena, decision, &due[at], count - at, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
+		cursor->paused_ms = due[count - 1] * 1000;
+		add_no_tasks(arena, decision, &due[at], count - at, NO_TASK_PAUSED, "the schedule was paused");
+		return count;
+	}
+	if (is_prevented_by_overlap(input, due[at])) {
+		skip_overlapping_runs(arena, input, decision, &due[at], count - at);
 		return count;
 	}
 	/* An earlier run that is ready goes first, or it would be missed. */

@@ -19,6 +19,8 @@
 #define ON_LOST_KEYWORDS(X) X(ON_LOST_REQUEUE, "requeue") X(ON_LOST_FAIL, "fail") X(ON_LOST_HOLD, "hold")
 #define OVERLAP_KEYWORDS(X) \
 	X(OVERLAP_SKIP, "skip") X(OVERLAP_ALLOW, "allow") X(OVERLAP_QUEUE, "queue") X(OVERLAP_REPLACE, "replace")
+/* A user can also choose "report", which is stored as "skip" with "reports_overlap". */
+#define OVERLAP_CHOICES "report " OVERLAP_KEYWORDS(KEYWORD_TEXT)
 #define POLICY_KEYWORDS(X) \
 	X(POLICY_RANDOM, "random") X(POLICY_ROUND_ROBIN, "round-robin") X(POLICY_WEIGHTED, "weighted") \
 	X(POLICY_LEAST_LOADED, "least-loaded") X(POLICY_NEAREST, "nearest") X(POLICY_HASH, "hash") \

@@ -94,6 +94,7 @@ struct claim {
 	struct grant *grant;       /* the granted resources while MARKING, RUNNING or DOOMED; otherwise NULL */
 	struct arena left_arena;   /* holds outcome.left_files */
 	char *message;             /* the task's most recent progress message; NULL = none */
+	bool waits_for_background; /* as in struct rec_started */
 	bool message_due;          /* the claim's znode does not have that message yet */
 	int64_t message_at_ms;     /* earliest time for writing the next message */
 	double paused_seconds;     /* total duration of its completed pauses; written with the message */

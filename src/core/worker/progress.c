@@ -26,6 +26,7 @@ progress_received(struct worker *worker, const struct ev_progress *progress)
 	free(claim->message);
 	claim->message = xstrdup(progress->text);
 	claim->paused_seconds = progress->paused_seconds;
+	claim->waits_for_background = progress->waits_for_background;
 	if (progress->limit.applied != claim->limit.applied || progress->limit.refused != claim->limit.refused ||
 	    progress->limit.time_limit_ms != claim->limit.time_limit_ms)
 		claim->message_at_ms = 0; /* write at once: a user is waiting for the new time limit */
@@ -39,7 +40,9 @@ static void
 add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 {
 	struct record record = { .kind = REC_STARTED,
-		.started = { .paused_seconds = claim->paused_seconds, .limit = claim->limit } };
+		.started = { .paused_seconds = claim->paused_seconds,
+		    .limit = claim->limit,
+		    .waits_for_background = claim->waits_for_background } };
 
 	assert(worker->progress.count < PROGRESS_MAX);
 	/* Copy the message, because the task may replace it before the request is sent. */

@@ -36,3 +36,5 @@ typedef int describe_files_fn(json_t *mapping, const char *stage, const json_t *
  * also visited if only its stages have files. Returns the first result other than 0.
  */
 int describe_each_files(json_t *mapping, describe_files_fn *visit, void *context);
+/* Gives the tasks in the record of a schedule, which must not be shared, the fields of its member "old_defaults". */
+void describe_apply_old_defaults(json_t *record);

@@ -47,6 +47,8 @@ struct zkq_call {
 	bool reads_history;  /* lookups may find records of the history; see struct method */
 	bool any_root;       /* see struct method */
 	bool queue_deleting; /* submit_tasks() has got ZKQ_ENOQUEUE for a queue that is still being deleted */
+	/* submit_prepare() is given a stored definition again, which keeps the old defaults (codec/json_defaults.h) */
+	bool keeps_old_defaults;
 	/* the transactions that call_read() and call_send() have sent */
 	enum {
 		WRITES_NONE,

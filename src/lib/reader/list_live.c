@@ -243,6 +243,8 @@ on_details(void *context, const struct zk_reply *reply)
 		put_time(object, "claimed", reply->stat.ctime_ms);
 		if (!reply->bad)
 			put_string(object, "message", reply->record.started.message);
+		if (!reply->bad && reply->record.started.waits_for_background)
+			put_bool(object, "waits_for_background", true);
 	} else if (reply->node.kind == NODE_JOB && !reply->bad) {
 		describe_live_job(object, &reply->record.job);
 	} else if (reply->node.kind == NODE_BATCH && !reply->bad) {

@@ -28,6 +28,7 @@ class Fields(TypedDict, total=False):
     stderr: Text
     time_limit: Duration | None
     kill_grace: Duration | None
+    orphans: Text
     pause_limit: Duration | None
     nice: int | None
     umask: Text

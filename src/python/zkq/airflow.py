@@ -47,7 +47,7 @@ class ZkqOperator(BaseOperator):
     the zkq task. command, env, zkq_queue and task_options are templated.
 
     Args:
-        command: a list of arguments, or a string for /bin/sh.
+        command: a list of arguments, or a shell text.
         env: environment variables for the command.
         zkq_queue: the zkq queue, by default that of zkq.Client. The argument queue belongs to Airflow.
         task_options: further options of Client.submit(), such as {"cpus": 4, "mem": "8G"}.

@@ -96,6 +96,22 @@ class ShellText(unittest.TestCase):
             )
             self.assertIn("pass it in a variable", done.stderr)
 
+    def test_pipe_does_not_change_the_shell(self):
+        """The reference for each text is a local bash, and /bin/sh for "#!/bin/sh" and for backslashes."""
+
+        def run_locally(shell, text):
+            return subprocess.run([shell, "-c", text], capture_output=True, text=True, check=False).stdout
+
+        texts = ["if [[ -d / ]]; then echo found; fi", "echo {1..3}", "a=(x y); echo ${a[1]}"]
+        cases = [(text, run_locally("bash", text)) for text in texts]
+        cases.append((r"echo 'a\tb'", run_locally("/bin/sh", r"echo 'a\tb'")))
+        cases += [(text + "\n: | :", output) for text, output in cases]
+        cases.append(("#!/bin/sh\necho {1..3}", run_locally("/bin/sh", "echo {1..3}")))
+        with Cluster() as cluster:
+            self.start(cluster)
+            results = self.run_all(cluster, [{"shell": text} for text, _ in cases])
+            self.assertEqual([result["tail"] for result in results], [output for _, output in cases])
+
     def test_no_shell_has_pipefail(self):
         conditions.require_mounts()
         if conditions.succeeds("/bin/sh", "-o", "pipefail", "-c", ":"):

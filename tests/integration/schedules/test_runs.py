@@ -92,7 +92,7 @@ class Runs(unittest.TestCase):
         self.assertIn("30 that are already waiting", self.zkq("cron", "run", NOVEMBER, "load").stderr)
 
         # The first regular time is delayed beyond its deadline, and the following ones are skipped behind it.
-        self.zkq("cron", "set", "load", "--every=1s", "--start-within=3s")
+        self.zkq("cron", "set", "load", "--every=1s", "--start-within=3s", "--overlap=skip")
         self.cluster.wait(lambda: self.schedule("load")["skipped"] >= 4, 60, "regular times fall due")
         self.zkq("cron", "pause", "load")
         os.remove(self.client.path("hold"))

@@ -6,6 +6,7 @@ import os
 import unittest
 
 from harness import SOURCE, stories
+from stored import test_old_defaults as old_defaults
 from versions import mixed
 from versions.mixed import NEW, OLD
 
@@ -250,6 +251,23 @@ class Work(unittest.TestCase):
             client.build = mixed.build_of(NEW)
             self.assertEqual(client.zkq("submit", "--idempotency-key=release", "p.yaml").stdout, job)
             client.zkq("retry", "--dry-run", "--reread", job.strip())
+
+    def test_stored_schedules_keep_their_defaults(self):
+        """Under a new leader, they run as before on a worker of either version."""
+        with mixed.Cluster(NEW) as cluster:
+            cluster.dispatcher("d1")
+            cluster.version = OLD
+            worker = cluster.worker("w1", 4)
+            cluster.ready(1)
+            client = mixed.Client(cluster, "user", OLD, by_url=False)
+            schedules = old_defaults.define_schedules(client, worker.work_dir)
+            client.build = mixed.build_of(NEW)
+            self.assertEqual(old_defaults.run(client, "stages"), {old_defaults.OLD})
+            worker.terminate()
+            cluster.version = NEW
+            cluster.worker("w1", 4)
+            cluster.ready(1)
+            old_defaults.check_old_schedules(self, client, schedules)
 
     def test_client_is_upgraded_between_tries(self):
         """The new client continues a pipeline with the notes that the old one has left, and the reverse."""

@@ -55,7 +55,7 @@ class Orphans(unittest.TestCase):
             # The result is written when nothing is left.
             self.assertEqual([pid for pid in self.pids(ledger) if running(pid)], [])
             self.assertIn("\nOrphans ", cluster.zkq("show", one).stdout)
-            done = cluster.zkq("run", "--kill-grace=0", "sh", "-c", "sleep 1000 &")
+            done = cluster.zkq("run", "--kill-grace=0", "--orphans=kill", "sh", "-c", "sleep 1000 &")
             self.assertEqual(done.returncode, 0)
             self.assertIn("processes that outlived the main process were killed", done.stderr)
             # A process that only has to finish its work gets the time to do so.
@@ -69,7 +69,7 @@ class Orphans(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
-            command = ["--array=1-3", "--kill-grace=0", "--shell", "[ {} != 2 ] || { sleep 1000 & }"]
+            command = ["--array=1-3", "--kill-grace=0", "--orphans=kill", "--shell", "[ {} != 2 ] || { sleep 1000 & }"]
             submitted = cluster.zkq("submit", "--wait", *command)
             job = submitted.stdout.strip()
             for done in submitted, cluster.zkq("wait", "--quiet", job), cluster.zkq("run", *command):

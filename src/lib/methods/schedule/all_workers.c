@@ -10,6 +10,7 @@
 
 #include <assert.h>
 
+#include "codec/json_defaults.h"
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
 #include "lib/methods/job/workers.h"
@@ -67,7 +68,13 @@ all_workers_make_job(struct zkq_call *call, const struct all_workers_job *job, j
 		error = job_expand_workers(call, job->queue, request, tasks, job->values);
 	if (error != ZKQ_OK)
 		return error;
-	return stages_number_job(call, job->queue, job->name, request, &plan, numbered);
+
+	const bool kept_old_defaults = call->keeps_old_defaults;
+
+	call->keeps_old_defaults = task_has_old_defaults(json_object_get(request, "defaults"));
+	error = stages_number_job(call, job->queue, job->name, request, &plan, numbered);
+	call->keeps_old_defaults = kept_old_defaults;
+	return error;
 }
 
 /* ---- the choice of the user ---- */

@@ -262,18 +262,16 @@ count_contained_orphan(const struct attempts *attempts, pid_t pid)
  * orphan that has just exited counts too, because its children may have been adopted after the list was read.
  */
 static bool
-count_orphans(struct attempts *attempts)
+count_orphans(struct attempts *attempts, const pid_t *pids, int children)
 {
-	static pid_t pids[ORPHANS_MAX];
 	static struct process_facts orphans[ORPHANS_MAX];
-	const int children = process_children(pids, ORPHANS_MAX);
 	struct attempt *attempt;
 	bool complete = true;
 	int count = 0;
 
 	DL_FOREACH (attempts->clearing, attempt)
 		attempt->orphans = attempt->contained_orphans = 0;
-	for (int i = 0; i < children && i < ORPHANS_MAX; i++) {
+	for (int i = 0; i < children; i++) {
 		if (is_orphan(attempts, pids[i]) && !count_contained_orphan(attempts, pids[i]))
 			orphans[count++].pid = pids[i];
 	}
@@ -287,20 +285,40 @@ count_orphans(struct attempts *attempts)
 	return complete;
 }
 
+static void
+begin_clearing(struct attempts *attempts, struct attempt *attempt)
+{
+	HASH_DELETE(hh_pid, attempts->running, attempt);
+	DL_APPEND(attempts->clearing, attempt);
+}
+
 /* Finishes the CLEARING attempts that have no process left. No attempt waits for the processes of another. */
 static void
 on_recheck(void *context)
 {
 	struct attempts *attempts = context;
+	static pid_t pids[ORPHANS_MAX];
 	struct attempt *attempt, *next;
 
-	if (attempts->clearing && count_orphans(attempts)) {
+	if (!attempts->waiting && !attempts->clearing)
+		return;
+
+	const int found = process_children(pids, ORPHANS_MAX);
+	const int children = found < ORPHANS_MAX ? found : ORPHANS_MAX;
+
+	DL_FOREACH_SAFE (attempts->waiting, attempt, next) {
+		if (!attempt_end_wait(attempt, pids, children))
+			continue;
+		DL_DELETE(attempts->waiting, attempt);
+		begin_clearing(attempts, attempt);
+	}
+	if (attempts->clearing && count_orphans(attempts, pids, children)) {
 		DL_FOREACH_SAFE (attempts->clearing, attempt, next) {
 			if (attempt_clear(attempt))
 				DL_DELETE(attempts->clearing, attempt);
 		}
 	}
-	if (!attempts->clearing)
+	if (!attempts->waiting && !attempts->clearing)
 		return;
 	timer_set(attempts->recheck, attempts->recheck_ms);
 	attempts->recheck_ms = 2 * attempts->recheck_ms < RECHECK_MAX_MS ? 2 * attempts->recheck_ms : RECHECK_MAX_MS;
@@ -327,6 +345,8 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 	int status;
 
 	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, attempt);
+	if (attempt && !attempt_state_has_main(&attempt->state))
+		attempt = NULL; /* the pid has been reused since its last background process ended */
 	if (attempt)
 		attempt_main_ended(attempt, success);
 	/*
@@ -337,12 +357,16 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 
 	if (wait4(pid, &status, WNOHANG, &usage) != pid)
 		return;
-	if (orphan_owner)
+	if (orphan_owner) {
 		attempt_add_cpu_time(orphan_owner, &usage);
+		attempt_background_reaped(orphan_owner, status);
+	}
 	if (attempt) {
-		HASH_DELETE(hh_pid, attempts->running, attempt);
 		attempt_reaped(attempt, status, &usage);
-		DL_APPEND(attempts->clearing, attempt);
+		if (attempt_state_is_waiting(&attempt->state))
+			DL_APPEND(attempts->waiting, attempt);
+		else
+			begin_clearing(attempts, attempt);
 		on_attempt_event(attempts, attempt, NEWS_REAPED);
 	} else if (pid == watchdog_client_pid(attempts->host.watchdog)) {
 		watchdog_client_reaped(attempts->host.watchdog, status);

@@ -21,6 +21,7 @@ struct attempts {
 	/* The remaining members are read-only outside attempts.c. */
 	struct attempt *all;      /* table by claim number (hh) */
 	struct attempt *running;  /* the RUNNING and PAUSED attempts, by pid (hh_pid) */
+	struct attempt *waiting;  /* list of those among them that wait for their background processes */
 	struct attempt *clearing; /* list of the CLEARING attempts */
 	int unended;              /* number of attempts that are not ENDED */
 	struct timer *recheck;    /* triggers the next check of the CLEARING attempts */

@@ -147,10 +147,15 @@ send_number(struct runner *runner, enum message_kind kind, uint64_t number)
 static void
 send_progress(struct runner *runner, const struct attempt *attempt)
 {
+	const bool waits = attempt->background_message != NULL;
+
 	send_message(runner,
 	    &(struct message){ .kind = MSG_PROGRESS,
-		.progress = {
-		    attempt->claim.n, attempt->message, attempt->outcome.paused_seconds, attempt->outcome.limit } });
+		.progress = { .n = attempt->claim.n,
+		    .text = waits ? attempt->background_message : attempt->message,
+		    .paused_seconds = attempt->outcome.paused_seconds,
+		    .limit = attempt->outcome.limit,
+		    .waits_for_background = waits } });
 }
 
 static void
@@ -241,8 +246,8 @@ send_hello(struct runner *runner, const char *address)
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		if (!attempt_state_is_alive(&attempt->state))
 			continue;
-		if ((attempt->message || attempt->outcome.paused_seconds > 0 || attempt->outcome.limit.applied ||
-			attempt->outcome.limit.refused) &&
+		if ((attempt->message || attempt->background_message || attempt->outcome.paused_seconds > 0 ||
+			attempt->outcome.limit.applied || attempt->outcome.limit.refused) &&
 		    !attempt->forgotten)
 			send_progress(runner, attempt);
 		if (attempt->state.phase == ATTEMPT_PAUSED)

@@ -26,6 +26,7 @@
 #include "io/timer.h"
 #include "workerd/root/runner/attempt/attempt_outcome.h"
 #include "workerd/root/runner/attempt/attempt_start.h"
+#include "workerd/root/runner/attempt/background.h"
 #include "workerd/root/runner/attempt/left_check.h"
 #include "workerd/root/runner/attempt/scratch.h"
 #include "workerd/root/runner/attempt/stager_client.h"
@@ -35,6 +36,7 @@
 
 #define REUSE_GROUP_SECONDS 0.1   /* a longer task gains nothing from reusing a cgroup */
 #define CHDIR_MAX_S 30            /* timeout for entering the directory and opening --stdout and --stderr */
+#define QUIET_WAIT_POLLS 2        /* a shorter wait for background processes is not worth a write to ZooKeeper */
 #define NOT_STARTED_DELAY_MS 1000 /* keeps a machine that cannot fork from failing tasks in a tight loop */
 
 static void
@@ -99,7 +101,7 @@ static bool
 may_warn(const struct attempt *attempt)
 {
 	return attempt->warning.timer && attempt->state.phase == ATTEMPT_RUNNING &&
-	    attempt->state.verdict.condition != VERDICT_ALWAYS;
+	    attempt_state_has_main(&attempt->state) && attempt->state.verdict.condition != VERDICT_ALWAYS;
 }
 
 static void
@@ -188,7 +190,7 @@ kill_processes(struct attempt *attempt, enum stop_level level)
 	signal_group(attempt, SIGKILL);
 	confinement_kill(&attempt->confinement);
 	strays_kill(strays);
-	if (attempt->state.phase == ATTEMPT_CLEARING)
+	if (!attempt_state_has_main(&attempt->state))
 		notify_host(attempt, NEWS_KILLED);
 }
 
@@ -306,6 +308,7 @@ attempt_free(struct attempt *attempt)
 	termination_end(attempt->termination);
 	arena_free(&attempt->arena);
 	free(attempt->message);
+	free(attempt->background_message);
 	free(attempt->tail);
 	free(attempt);
 }
@@ -577,8 +580,12 @@ void
 attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage)
 {
 	struct outcome *outcome = &attempt->outcome;
+	const int wait_seconds = background_wait_seconds(&attempt->spec);
 
-	attempt_state_enter(&attempt->state, ATTEMPT_CLEARING);
+	if (status == 0 && wait_seconds > 0 && attempt->state.stop < STOP_TERMINATED)
+		attempt_state_begin_wait(&attempt->state, wait_seconds);
+	else
+		attempt_state_enter(&attempt->state, ATTEMPT_CLEARING);
 	attempt->main.status = status;
 	attempt->main.out_of_memory = status != 0 && confinement_out_of_memory(&attempt->confinement);
 	outcome->run_seconds = clock_boot_seconds() - attempt->main.started;
@@ -587,6 +594,71 @@ attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage)
 	timer_free(attempt->timer);
 	attempt->timer = NULL;
 }
+
+/* ---- background processes ---- */
+
+static bool
+main_process_runs(const struct attempt *attempt)
+{
+	siginfo_t info = { .si_pid = 0 };
+
+	return attempt_state_has_main(&attempt->state) &&
+	    waitid(P_PID, (id_t)attempt->main.pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0;
+}
+
+void
+attempt_background_reaped(struct attempt *attempt, int status)
+{
+	/* The report of the watchdog's kill can arrive later, and the main process may be reaped later too. */
+	if (attempt_status_is_sigkill(status) && attempt->state.phase != ATTEMPT_CLEARING &&
+	    background_wait_seconds(&attempt->spec) > 0 && !main_process_runs(attempt))
+		attempt_state_cut_short(&attempt->state);
+}
+
+bool
+attempt_end_wait(struct attempt *attempt, const pid_t *children, int count)
+{
+	const bool has_background = background_is_among(attempt, children, count);
+
+	assert(attempt_state_is_waiting(&attempt->state));
+	if (has_background && attempt->state.stop < STOP_TERMINATED)
+		return false;
+	if (has_background)
+		attempt_state_cut_short(&attempt->state);
+	attempt->outcome.run_seconds = clock_boot_seconds() - attempt->main.started;
+	attempt_state_enter(&attempt->state, ATTEMPT_CLEARING);
+	if (attempt->background_message) {
+		free(attempt->background_message);
+		attempt->background_message = NULL;
+		notify_host(attempt, NEWS_MESSAGE);
+	}
+	return true;
+}
+
+/* The names are listed only once, because each change would be a write to ZooKeeper. */
+static void
+announce_wait(struct attempt *attempt)
+{
+	char *names = background_list_names(attempt);
+
+	attempt->background_message = xasprintf("waiting for its background processes: %s", names);
+	free(names);
+	notify_host(attempt, NEWS_MESSAGE);
+}
+
+static void
+stop_background(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms)
+{
+	if (attempt->state.verdict.condition != VERDICT_ALWAYS) {
+		char *names = background_list_names(attempt);
+
+		attempt_outcome_name_background(attempt, reason, names);
+		free(names);
+	}
+	attempt_stop(attempt, state, reason, grace_ms);
+}
+
+/* ---- CLEARING ---- */
 
 static int
 count_members(const struct attempt *attempt)
@@ -621,7 +693,8 @@ can_reuse_group(const struct attempt *attempt)
 static bool
 needs_confirmation(const struct attempt *attempt)
 {
-	return attempt_status_is_sigkill(attempt->main.status) || attempt->orphan_count > 0;
+	return attempt_status_is_sigkill(attempt->main.status) || attempt->orphan_count > 0 ||
+	    attempt->state.background.is_cut_short;
 }
 
 bool
@@ -761,15 +834,6 @@ attempt_enforce_lease(struct attempt *attempt)
 
 /* ---- the watchdog ---- */
 
-static bool
-main_process_runs(const struct attempt *attempt)
-{
-	siginfo_t info = { .si_pid = 0 };
-
-	return attempt_state_has_main(&attempt->state) &&
-	    waitid(P_PID, (id_t)attempt->main.pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0;
-}
-
 static void
 handle_pause(struct attempt *attempt)
 {
@@ -856,6 +920,8 @@ attempt_on_report(struct attempt *attempt, const struct watchdog_message *report
 		/* Check whether the task still runs: if the runner was delayed, it may have ended before its limit. */
 		if (main_process_runs(attempt))
 			attempt_stop(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
+		else if (attempt_state_is_waiting(&attempt->state))
+			stop_background(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
 		break;
 	case WATCHDOG_PAUSED:
 		handle_pause(attempt);
@@ -905,10 +971,16 @@ attempt_poll(struct attempt *attempt)
 		check_blocked_start(attempt);
 	if (attempt->staging)
 		staging_poll(attempt->staging);
+	if (attempt_state_is_waiting(&attempt->state) && attempt->state.polls >= QUIET_WAIT_POLLS &&
+	    !attempt->background_message)
+		announce_wait(attempt);
 	const enum attempt_action action = attempt_state_poll(&attempt->state);
 	switch (action) {
 	case ACTION_RESTORE_MARKS:
 		free(find_strays(attempt, STRAYS_POSSIBLE).pids);
+		break;
+	case ACTION_STOP_BACKGROUND:
+		stop_background(attempt, STATE_FAILED, END_BACKGROUND_KILLED, -1);
 		break;
 	case ACTION_CHECK_DISK:
 		notify_host(attempt, NEWS_SLOW_DISK);

@@ -49,7 +49,7 @@ enum attempt_event {
 	NEWS_PREPARING,  /* the attempt was accepted; reported by attempts.c */
 	NEWS_STARTED,    /* the main process has been started */
 	NEWS_REAPED,     /* the main process has been reaped; reported by attempts.c */
-	NEWS_KILLED,     /* the attempt was killed while CLEARING; the host must kill its orphaned processes */
+	NEWS_KILLED,     /* the attempt was stopped without its main process; the host must check the others */
 	NEWS_STDOUT,     /* the file for standard output exists now */
 	NEWS_STDERR,     /* the file for standard error exists now */
 	NEWS_MESSAGE,    /* the progress message or the paused time has changed */
@@ -141,6 +141,7 @@ struct attempt {
 	const char *working_directory;       /* in spec_arena; set when the process is started */
 	const char *output_files[2];         /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
 	char *message;                       /* the last progress message; NULL = none */
+	char *background_message;            /* replaces it during a long wait for background processes, or NULL */
 	char *tail;                          /* the last bytes of output, which outcome.tail points to; NULL = none */
 	enum {
 		OUTPUT_NONE, /* the attempt has ended without being prepared */
@@ -154,7 +155,7 @@ struct attempt {
 
 	UT_hash_handle hh;           /* by claim.n */
 	UT_hash_handle hh_pid;       /* by pid, while RUNNING or PAUSED */
-	struct attempt *prev, *next; /* links in the list of CLEARING attempts */
+	struct attempt *prev, *next; /* links in the list of CLEARING attempts, or of those that wait */
 };
 
 /*
@@ -217,9 +218,17 @@ void attempt_poll(struct attempt *attempt);
 /* Call this when the main process has exited, before reaping it. success is true if its exit code is 0. */
 void attempt_main_ended(struct attempt *attempt, bool success);
 /*
- * Call this after reaping the main process, with the results of wait4(2). Moves the attempt to CLEARING.
+ * Call this after reaping the main process, with the results of wait4(2). Moves the attempt to CLEARING, unless it
+ * begins to wait for its background processes.
  */
 void attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage);
+/* Call this after reaping another process of the attempt's session, with its wait(2) status. */
+void attempt_background_reaped(struct attempt *attempt, int status);
+/*
+ * Moves a waiting attempt to CLEARING and returns true if it is being stopped, or if none of its background processes
+ * is among the count children of the runner.
+ */
+bool attempt_end_wait(struct attempt *attempt, const pid_t *children, int count);
 /* Charges the attempt for the CPU time of a process that the runner has reaped. usage is from wait4(2). */
 void attempt_add_cpu_time(struct attempt *attempt, const struct rusage *usage);
 /*

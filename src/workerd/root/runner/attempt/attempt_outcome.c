@@ -171,6 +171,16 @@ has_nothing_to_do(const struct attempt *attempt)
 	    attempt->outcome.exit_code == attempt->spec.skip_on && !attempt->main.out_of_memory;
 }
 
+void
+attempt_outcome_name_background(struct attempt *attempt, enum end_reason reason, const char *names)
+{
+	attempt->outcome.reason = arena_printf(&attempt->arena,
+	    "its command succeeded, but background processes (%s) still ran %s, and were killed; %s, or --orphans=kill "
+	    "if their work does not matter",
+	    names, reason == END_TIME_LIMIT ? "at the time limit" : "two minutes later",
+	    reason == END_TIME_LIMIT ? "raise the limit" : "add --orphans=wait");
+}
+
 static void
 evaluate_exit(struct attempt *attempt)
 {

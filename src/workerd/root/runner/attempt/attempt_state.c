@@ -21,16 +21,28 @@
 #define REPACK_POLLS 600    /* time for an operator or a cleanup to free disk space */
 #define REPACK_PAUSE_POLLS_MAX 30
 
-bool
-attempt_state_has_main(const struct attempt_state *state)
+static bool
+is_running_or_paused(const struct attempt_state *state)
 {
 	return state->phase == ATTEMPT_RUNNING || state->phase == ATTEMPT_PAUSED;
 }
 
 bool
+attempt_state_has_main(const struct attempt_state *state)
+{
+	return is_running_or_paused(state) && state->background.seconds == 0;
+}
+
+bool
+attempt_state_is_waiting(const struct attempt_state *state)
+{
+	return is_running_or_paused(state) && state->background.seconds > 0;
+}
+
+bool
 attempt_state_has_processes(const struct attempt_state *state)
 {
-	return attempt_state_has_main(state) || state->phase == ATTEMPT_CLEARING;
+	return is_running_or_paused(state) || state->phase == ATTEMPT_CLEARING;
 }
 
 bool
@@ -81,6 +93,21 @@ attempt_state_enter(struct attempt_state *state, enum attempt_phase phase)
 	/* The time since a signal keeps counting for the processes that outlive the main one. */
 	if (phase != ATTEMPT_CLEARING)
 		state->polls = 0;
+}
+
+void
+attempt_state_begin_wait(struct attempt_state *state, int seconds)
+{
+	assert(attempt_state_has_main(state) && state->stop < STOP_TERMINATED && seconds > 0);
+	state->background.seconds = seconds;
+	state->polls = 0;
+}
+
+void
+attempt_state_cut_short(struct attempt_state *state)
+{
+	assert(attempt_state_has_processes(state));
+	state->background.is_cut_short = true;
 }
 
 bool
@@ -182,6 +209,9 @@ attempt_state_poll(struct attempt_state *state)
 		return state->polls == UNKILLABLE_POLLS ? ACTION_REPORT_UNKILLABLE : ACTION_KILL;
 	if (state->stop == STOP_TERMINATED && state->polls == TERMINATE_POLLS)
 		return ACTION_TERMINATE_GROUP;
+	if (state->phase == ATTEMPT_RUNNING && attempt_state_is_waiting(state) &&
+	    state->polls > state->background.seconds)
+		return ACTION_STOP_BACKGROUND;
 	return state->polls % MARK_POLLS == 1 ? ACTION_RESTORE_MARKS : ACTION_NONE;
 }
 
@@ -197,7 +227,7 @@ attempt_state_verdict(const struct attempt_state *state, int status)
 	enum verdict_condition needed = VERDICT_ALWAYS;
 
 	assert(state->phase >= ATTEMPT_CLEARING);
-	if (attempt_status_is_sigkill(status))
+	if (attempt_status_is_sigkill(status) || (status == 0 && state->background.is_cut_short))
 		needed = VERDICT_IF_KILLED;
 	else if (status != 0)
 		needed = VERDICT_IF_FAILED;

@@ -8,7 +8,8 @@
  *         │             │          PAUSED ──────┘                                                                   │
  *         └─────────────┴────────── stopped, or cannot be started ──────────────────────────────────────────────────┘
  *
- * The phases in brackets are skipped if they have nothing to do.
+ * The phases in brackets are skipped if they have nothing to do. If the main process succeeds, the attempt stays
+ * RUNNING or PAUSED while it waits for its background processes (background.h), so it can still be paused and stopped.
  *
  * Invariants: the stop level and the verdict's condition only increase. Neither is set before RUNNING. An attempt that
  * has been killed is not PAUSED.
@@ -22,7 +23,7 @@
 enum attempt_phase {
 	ATTEMPT_PREPARING,  /* a thread creates the pipes and files (task_io.h) */
 	ATTEMPT_UNPACKING,  /* its files are downloaded and unpacked (staging.h) */
-	ATTEMPT_RUNNING,    /* the main process has been started, and has not been reaped */
+	ATTEMPT_RUNNING,    /* the main process has been started, and it or a background process is awaited */
 	ATTEMPT_PAUSED,     /* as RUNNING, but the watchdog has frozen all processes */
 	ATTEMPT_CLEARING,   /* the main process has been reaped; other processes may be left */
 	ATTEMPT_CONFIRMING, /* no process is left; waiting for the watchdog's last reports */
@@ -63,6 +64,10 @@ struct attempt_state {
 	struct verdict verdict;
 	int polls; /* calls of attempt_state_poll() since the phase began, or since the first SIGTERM or SIGKILL */
 	struct {
+		int seconds;       /* how long to wait for them; 0 = the wait has not begun */
+		bool is_cut_short; /* one of them may have been stopped by the worker */
+	} background;
+	struct {
 		int first_at, next_at; /* values of polls; 0 = packing has not failed */
 		bool is_last;          /* a stop has been requested */
 	} repack;
@@ -79,13 +84,16 @@ enum attempt_action {
 	ACTION_TERMINATE_GROUP,   /* signal the process group if the thread that sends SIGTERM has not done so */
 	ACTION_REPORT_UNKILLABLE, /* a process has survived SIGKILL for a minute */
 	ACTION_RESTORE_MARKS,     /* mark stray processes (strays.h), so that they are found even if the runner dies */
+	ACTION_STOP_BACKGROUND,   /* the wait for the background processes is over, so the attempt fails */
 	ACTION_CHECK_DISK,        /* a file operation is slow, so check the state directory */
 	ACTION_PACK,              /* try again to pack the returned files */
 	ACTION_ABANDON_OUTPUT,    /* end the attempt without the rest of its output */
 };
 
-/* Returns whether the attempt is RUNNING or PAUSED, so that the pid of its main process is valid. */
+/* Returns whether the main process has been started and not reaped, so that its pid is valid. */
 bool attempt_state_has_main(const struct attempt_state *state);
+/* Returns whether the attempt is RUNNING or PAUSED although its main process has been reaped. */
+bool attempt_state_is_waiting(const struct attempt_state *state);
 /* Returns whether the attempt is RUNNING, PAUSED or CLEARING. */
 bool attempt_state_has_processes(const struct attempt_state *state);
 /* Returns whether the attempt has processes or is about to start one. */
@@ -97,6 +105,10 @@ bool attempt_state_is_unkillable(const struct attempt_state *state);
 bool attempt_state_may_enter(const struct attempt_state *state, enum attempt_phase phase);
 /* Moves to phase, which must be allowed. */
 void attempt_state_enter(struct attempt_state *state, enum attempt_phase phase);
+/* Call this after reaping a successful main process, to wait up to a positive number of seconds for the others. */
+void attempt_state_begin_wait(struct attempt_state *state, int seconds);
+/* Records that a background process has not ended by itself, so that any verdict applies despite the exit status. */
+void attempt_state_cut_short(struct attempt_state *state);
 /* Raises the stop level of a started attempt. Returns false if it was already at least as high. */
 bool attempt_state_escalate(struct attempt_state *state, enum stop_level level);
 /* Sets the verdict of a started attempt. Returns false if an earlier one with an equal or wider condition remains. */
