@@ -149,7 +149,9 @@ class Views(unittest.TestCase):
                 with open(os.path.join(cluster.folder, name), "w"):
                     pass
 
-            democlusters.zkq(cluster, "cron", "set", "import", "--at=@every 1s", "sh", "-c", script, "table")
+            democlusters.zkq(
+                cluster, "cron", "set", "import", "--at=@every 1s", "--overlap=skip", "sh", "-c", script, "table"
+            )
             cluster.wait(
                 lambda: any(problem["code"] == "AlwaysFails" for problem in call("cluster.overview")["problems"]),
                 60,

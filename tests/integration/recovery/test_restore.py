@@ -44,7 +44,10 @@ class Restore(unittest.TestCase):
             ]
             (job,) = cluster.submit("--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
             self.assertEqual(
-                cluster.zkq("cron", "set", "tick", "--every=1s", "--shell", "echo >>" + ticks.path).returncode, 0
+                cluster.zkq(
+                    "cron", "set", "tick", "--every=1s", "--overlap=skip", "--shell", "echo >>" + ticks.path
+                ).returncode,
+                0,
             )
             cluster.wait(order.lines, 30, "the first stage runs")
 

@@ -474,7 +474,7 @@ class Runs(unittest.TestCase):
         def failed():
             return [run["id"] for run in self.schedule("load").get("last", []) if run.get("state") == "failed"]
 
-        self.zkq("cron", "set", "load", "--every=1s", "false")
+        self.zkq("cron", "set", "load", "--every=1s", "--overlap=skip", "false")
         self.cluster.wait(failed, 60, "a regular run fails")
         self.zkq("cron", "pause", "load")
         run = failed()[0]

@@ -150,8 +150,21 @@ class Service(SelfServiceCase):
             self.run_as("alice", "submit", "-Qrender", "--array=1-2", "--shell", log("array"))
             self.assertEqual(logged("array", 2), ["alice@example.org"] * 2)
             self.assertEqual(logged("hook", 1), ["nobody"])
-            self.run_as("bob", "cron", "set", "-Qrender", "tick", "--every=1s", "--shell", log("tick"))
-            self.run_as("bob", "cron", "set", "-Qrender", "tock", "--every=1s", "--array=1-2", "--shell", log("tock"))
+            self.run_as(
+                "bob", "cron", "set", "-Qrender", "tick", "--every=1s", "--overlap=skip", "--shell", log("tick")
+            )
+            self.run_as(
+                "bob",
+                "cron",
+                "set",
+                "-Qrender",
+                "tock",
+                "--every=1s",
+                "--overlap=skip",
+                "--array=1-2",
+                "--shell",
+                log("tock"),
+            )
             self.assertEqual(logged("tick", 1) + logged("tock", 1), ["nobody"] * 2)
 
     def test_retries_and_history(self):
@@ -649,7 +662,7 @@ class Attacks(SelfServiceCase):
     def leave_work_as_member(self):
         """The user was once a member of the team, and has set a schedule, run it, and forged a run of a stored job."""
         self.set_entries(anna="render")
-        self.run_as("anna", "cron", "set", "s-former", "--every=1s", "echo", SECRET)
+        self.run_as("anna", "cron", "set", "s-former", "--every=1s", "--overlap=skip", "echo", SECRET)
         self.cluster.wait(lambda: self.list_tasks(schedule="s-former", states=["done"]), DEADLINE_S, "a regular run")
         self.run_as("anna", "cron", "set", "s-former", "--at=never")
         self.run_as("anna", "cron", "run", "-w", "s-former")

@@ -7,6 +7,7 @@ import email.policy
 import http.server
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -396,7 +397,7 @@ class Alerts(unittest.TestCase):
     @stories.slow
     def test_run_with_nothing_to_do_ends_a_failure(self):
         with Receivers() as to, Cluster() as cluster:
-            client = self.set_import_schedule(cluster, to, "--every=3s")
+            client = self.set_import_schedule(cluster, to, "--every=3s", "--overlap=skip")
             client.write("data", "")
             self.wait_for_event(cluster, to, "failing", "ended")
             os.remove(client.path("data"))
@@ -465,15 +466,43 @@ class Alerts(unittest.TestCase):
             self.assertEqual(len(to.mails), 2)
             cluster.judge()
 
+    def test_time_that_an_overrun_has_skipped(self):
+        """The time is reported, and both commands of the message work."""
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to)
+            log = stories.Ledger(cluster.folder)
+            text = 'echo $ZKQ_INSTANT $ZKQ_MISSED >>"$LOG"; until [ -e "$LOG.go" ]; do sleep 0.05; done'
+            self.zkq(cluster, "cron", "set", "load", "--every=1s", *targets, "-eLOG=" + log.path, "--shell", text)
+
+            def read_schedule():
+                return json.loads(self.zkq(cluster, "cron", "show", "--json", "load"))["items"][0]
+
+            body = self.wait_for_text(cluster, to, "had not ended")
+            backfill, silence = re.findall(r"(?m)^(?:Run it|Never report): +zkq (.*)", body)[:2]
+            self.zkq(cluster, "cron", "set", "load", "--nice=1")
+            self.assertIn("overlap report", self.zkq(cluster, "cron", "show", "load"))
+            self.zkq(cluster, *silence.split())
+            missed = cluster.wait(lambda: read_schedule()["skipped"] and read_schedule(), 60, "a silent skip")["missed"]
+            with open(log.path + ".go", "w", encoding="ascii"):
+                pass
+            cluster.wait(lambda: len(log.lines()) >= 2, 60, "the next run")
+            self.assertEqual((int(log.lines()[1][1]), read_schedule()["missed"]), (missed, missed))
+            self.zkq(cluster, *backfill.split(), "--follow")
+            self.assertIn(re.search(r"--date (\S+)\.000Z", backfill)[1] + "Z", [line[0] for line in log.lines()])
+            self.zkq(cluster, "cron", "set", "load", "--overlap=report")
+            self.assertTrue(read_schedule()["reports_overlap"])
+
     def test_hanging_run_in_a_full_cluster(self):
         with Receivers() as to, Cluster() as cluster:
             targets = self.start(cluster, to, slots=1)
-            self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "sleep 1000")
+            self.zkq(
+                cluster, "cron", "set", "backup", "--every=1s", "--overlap=skip", *targets, "--shell", "sleep 1000"
+            )
             self.assertRegex(
                 self.wait_for_text(cluster, to, "Schedule backup is overdue"), "(?s)Worker +w1.*zkq cancel default"
             )
             self.assertIn("Schedule backup is overdue", cluster.zkq("doctor").stdout)
-            self.zkq(cluster, "cron", "set", "backup", "--every=1s", *targets, "--shell", "true")
+            self.zkq(cluster, "cron", "set", "backup", "--every=1s", "--overlap=skip", *targets, "--shell", "true")
             self.zkq(cluster, "cancel", "-y", "--schedule=backup")
             self.wait_for_text(cluster, to, "backup has recovered")
             self.zkq(cluster, "cron", "remove", "backup")
