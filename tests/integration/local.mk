@@ -52,8 +52,10 @@ EXTRA_DIST += \
 	%D%/diagnosis/test_proposals.py \
 	%D%/diagnosis/test_status.py \
 	%D%/dispatch/__init__.py \
+	%D%/dispatch/skip_time.c \
 	%D%/dispatch/test_churn.py \
 	%D%/dispatch/test_drain.py \
+	%D%/dispatch/test_preemption.py \
 	%D%/dispatch/test_priority.py \
 	%D%/dispatch/test_resources.py \
 	%D%/dispatch/test_scaling.py \
