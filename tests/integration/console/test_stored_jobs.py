@@ -74,7 +74,7 @@ class Pages(SelfServiceCase):
     def test_start_page(self):
         with self.open_pages() as page:
             self.sign_in(page, "anna")
-            page.wait_for_text("Start refund", "You have not started this job yet")
+            page.wait_for_text("Start refund", "You have not started this job in the last 30 days")
             self.assertEqual((page.run("return location.pathname"), page.texts("header a")), ("/start", ["zkq"]))
             self.check_form(page)
             self.check_machines(page)
