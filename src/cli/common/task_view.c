@@ -345,6 +345,8 @@ summarize_job(const json_t *task, const char *outcome)
 		append_clause(counts, "", get_string(task, "reason"));
 	if (get_bool(task, "orphans_killed"))
 		append_clause(counts, "", "orphaned processes killed");
+	if (json_object_get(task, "left_files"))
+		append_clause(counts, "", "files left behind");
 	if (retried_as)
 		append_clause(counts, "retried as ", retried_as);
 
@@ -384,7 +386,7 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 
 	if (json_object_get(task, "job"))
 		return summarize_job(task, outcome);
-	if (is_in_state(task, "done") && worker && get_bool(task, "orphans_killed"))
+	if (is_in_state(task, "done") && worker && (get_bool(task, "orphans_killed") || json_object_get(task, "left_files")))
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker && !get_bool(task, "given_up") ? worker : outcome);
@@ -541,6 +543,8 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 	if (task_has_ended(task) && get_bool(task, "orphans_killed") &&
 	    !has_string(task, "reason_code", "OrphansKilled"))
 		append_clause(outcome, "", "orphaned processes killed");
+	if (json_object_get(task, "left_files"))
+		append_clause(outcome, "", "files left behind");
 
 	char *summary = summarize(task, outcome, line, message);
 	format_usage(task, cpu, memory);

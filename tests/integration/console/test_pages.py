@@ -57,6 +57,14 @@ class Console(unittest.TestCase):
             for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
                 page.visit(address, "that outlived the main process were killed")
 
+    def test_left_files(self):
+        with open_console(democlusters.start_empty) as (cluster, _, page):
+            with open(cluster.folder + "/p.yaml", "w", encoding="utf-8") as file:
+                file.write("""stages: {a: {shell: "echo x >'<b>'"}, b: {after: a, shell: 'false'}}""")
+            (job,) = cluster.submit(cluster.folder + "/p.yaml")
+            for address in "/job/" + job, "/task/%s%%2Fa" % job, "/task/%s%%2Fb" % job:
+                page.visit(address, "did not return it: <b>")
+
     @stories.slow
     def test_usage(self):
         """The view has the figures and the statements of zkq usage, and reads them again only on request."""

@@ -149,6 +149,7 @@ class LeftFiles(Case):
         self.paste(message, "to fetch them")
         self.assertEqual((os.listdir(self.client.directory), self.client.read("dumps/shop")), (["dumps"], "rows\n"))
         self.assertIn("to fetch them", self.zkq("show", first).stdout)
+        self.assertIn("files left behind", self.zkq("status", first).stdout)
         labels = self.cluster.children(self.cluster.result_path(first).rpartition("/")[0])
         self.assertEqual(len([name for name in labels if first.rpartition(".")[2] in name]), 1)
 
@@ -177,6 +178,7 @@ class LeftFiles(Case):
         contents = [int(self.client.read(row[2] + "/out")) for row in rows if row[2]]
         self.assertEqual(sorted(contents), list(range(3, 31, 3)))
         left = self.left("--array", "1-30", job, "{}")
+        self.assertIn("files left behind", self.zkq("status", "last").stdout)
         self.assertEqual((left["members"], self.client.read(left["directory"] + "/out")), (10, "3\n"))
 
     @stories.direct
