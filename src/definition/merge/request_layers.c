@@ -144,6 +144,36 @@ definition_collect_layers(json_t *holder, bool is_job)
 	return NULL;
 }
 
+static bool
+is_in_a_layer(const json_t *layers, const char *key, const char *name)
+{
+	EACH_ITEM (layer, layers)
+		if (json_object_get(json_object_get(layer, key), name))
+			return true;
+	return false;
+}
+
+/* The merge leaves all variables in "env", but the values of inherited ones must not be displayed. */
+static void
+record_inherited_names(const json_t *layers, json_t *merged)
+{
+	json_t *lineage = json_object_get(merged, "lineage");
+	json_auto_t *names = NULL;
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (json_object_get(merged, "env"), name, value) {
+		if (!is_in_a_layer(layers, "inherited_env", name) || is_in_a_layer(layers, "env", name) ||
+		    is_in_a_layer(layers, "override_env", name))
+			continue;
+		if (!names)
+			names = json_array();
+		add_string(names, name);
+	}
+	if (names && (!lineage || json_is_object(lineage)))
+		json_object_set(put_value(merged, "lineage", copy_object(lineage)), "inherited", names);
+}
+
 json_t *
 definition_complete(const json_t *layers, const json_t *task)
 {
@@ -156,5 +186,6 @@ definition_complete(const json_t *layers, const json_t *task)
 	json_t *merged = zkq_merge(all, 0);
 	if (json_is_object(directives))
 		json_object_del(merged, "directives");
+	record_inherited_names(all, merged);
 	return merged;
 }

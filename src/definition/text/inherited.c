@@ -41,7 +41,7 @@ has_variable(const json_t *layers, const char *key, const char *name, const char
 }
 
 static bool
-is_inherited(const json_t *layers, const char *name, const char *value)
+is_inherited(const json_t *task, const json_t *layers, const char *name, const char *value)
 {
 	if (has_variable(layers, "env", name, value) || has_variable(layers, "override_env", name, value))
 		return false;
@@ -50,7 +50,8 @@ is_inherited(const json_t *layers, const char *name, const char *value)
 	EACH_ITEM (layer, layers)
 		if (contains_string(json_object_get(layer, "inherited"), name))
 			return true;
-	return has_variable(layers, "inherited_env", name, value);
+	return contains_string(json_object_get(json_object_get(task, "lineage"), "inherited"), name) ||
+	    has_variable(layers, "inherited_env", name, value);
 }
 
 static bool
@@ -83,7 +84,7 @@ inherited_list_names(const json_t *task, const json_t *layers)
 	json_t *value;
 
 	json_object_foreach (json_object_get(task, "env"), name, value) {
-		if (!json_is_string(value) || !is_inherited(layers, name, json_string_value(value)))
+		if (!json_is_string(value) || !is_inherited(task, layers, name, json_string_value(value)))
 			continue;
 		if (!names)
 			names = json_array();

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "codec/json_defaults.h"
 #include "codec/json_numbers.h"
 #include "definition/text/inherited.h"
 #include "lib/reader/locate.h"
@@ -112,6 +113,17 @@ names_find_job_name(const struct zkq_call *call, const struct task_id *id)
 	return get_string(json_object_get(call->jobs, job_lookup_key(id, key)), "name");
 }
 
+/*
+ * A schedule from before 2.0 may have --here, and its runs do not record which variables come from that. --here always
+ * gives a directory and PATH.
+ */
+static bool
+may_inherit_all(const json_t *definition)
+{
+	return get_string(definition, "schedule") && task_has_old_defaults(definition) &&
+	    get_string(definition, "cwd") && get_string(json_object_get(definition, "env"), "PATH");
+}
+
 void
 names_describe_inherited(const struct zkq_call *call, const struct task_id *member, json_t *task)
 {
@@ -119,7 +131,9 @@ names_describe_inherited(const struct zkq_call *call, const struct task_id *memb
 	json_auto_t *layers = NULL;
 	char key[ID_MAX + 1];
 
-	if (member)
+	if (may_inherit_all(definition))
+		layers = json_pack("[{sO}]", "inherited_env", json_object_get(definition, "env"));
+	else if (member)
 		layers =
 		    json_incref(json_object_get(json_object_get(call->jobs, job_lookup_key(member, key)), "layers"));
 	else

@@ -685,3 +685,13 @@ def test_result_data_with_a_secret(client, tmp_path, name):
     os.remove(stored)
     with pytest.raises(zkq.OutputIncomplete, match="part of a secret"):
         task.result_data
+
+
+def test_inherited_variables_are_marked(client, monkeypatch):
+    monkeypatch.setenv("TOKEN", "t0ken")
+    task = client.submit(["false"], env=os.environ)
+    member = client.array(["false"], "1", env=os.environ).member(1)
+    own = client.submit(["false"], env={"TOKEN": "t0ken"})
+    for each, is_inherited in (task, True), (member, True), (own, False):
+        each.wait(60)
+        assert ("TOKEN" in each.refresh().info.get("inherited_variables", [])) == is_inherited

@@ -144,3 +144,16 @@ class OldDefaults(unittest.TestCase):
             cluster.wait_ended(3, 60)
             for name in "plain", "with-lineage", *tasks:
                 self.assertEqual(observe(client, name), {NEW}, name)
+
+    @stories.direct
+    def test_values_that_a_run_may_have_inherited(self):
+        with Cluster() as cluster:
+            client = self.start(cluster)
+            options = ["--at=never", "--chdir=/", "-ePATH=/usr/bin:/bin", "-eTOKEN=t0ken", "false"]
+            for name, is_old in ("old", True), ("new", False):
+                client.zkq("cron", "set", name, *options)
+                if is_old:
+                    self.age(cluster, name)
+                task = client.zkq("cron", "run", "--wait", name, code=1).stdout.strip()
+                shown = client.zkq("show", task).stdout
+                self.assertEqual(("TOKEN" in shown, "t0ken" in shown), (True, not is_old), name)
