@@ -103,7 +103,7 @@ search_entry(struct search *search, int parent, const char *name, const char *pa
 	if (!S_ISDIR(file.st_mode) || file.st_dev != search->device)
 		return;
 	if ((file.st_mode & (S_IRUSR | S_IXUSR)) != (S_IRUSR | S_IXUSR))
-		fchmodat(parent, name, (file.st_mode & ALLPERMS) | S_IRUSR | S_IXUSR, 0);
+		(void)!fchmodat(parent, name, (file.st_mode & ALLPERMS) | S_IRUSR | S_IXUSR, 0);
 	if (!search_directory(search, parent, name, path, depth))
 		add_name(search->report, path[0] ? path : ".");
 }
