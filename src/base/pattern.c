@@ -294,6 +294,30 @@ pattern_matches(const char *pattern, const char *value)
 	return can_end[len];
 }
 
+static bool
+accepts_code(const struct parser *parser, uint32_t code)
+{
+	for (int i = 0; i < parser->term_count; i++)
+		if (parser->terms[i].max_count > 0 && has_character(&parser->terms[i], code))
+			return true;
+	return false;
+}
+
+const char *
+pattern_find_refused(const char *pattern, const char *value)
+{
+	const char *end = value + strlen(value);
+	struct parser parser;
+	uint32_t code;
+
+	parse_pattern(&parser, pattern);
+	assert(!parser.error);
+	for (size_t len; value < end && (len = utf8_read(value, (size_t)(end - value), &code)) > 0; value += len)
+		if (!accepts_code(&parser, code))
+			return value;
+	return NULL;
+}
+
 bool
 pattern_accepts_character(const char *pattern, char character)
 {
@@ -301,8 +325,5 @@ pattern_accepts_character(const char *pattern, char character)
 
 	parse_pattern(&parser, pattern);
 	assert(!parser.error);
-	for (int i = 0; i < parser.term_count; i++)
-		if (parser.terms[i].max_count > 0 && has_character(&parser.terms[i], (uint32_t)character))
-			return true;
-	return false;
+	return accepts_code(&parser, (uint32_t)character);
 }

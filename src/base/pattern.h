@@ -21,5 +21,7 @@
 const char *pattern_check(const char *pattern);
 /* Returns whether a valid pattern matches all of the value. It never does if that is too long, or is not UTF-8. */
 bool pattern_matches(const char *pattern, const char *value);
+/* Returns the first character of a UTF-8 value that a valid pattern accepts at no position, or NULL. */
+const char *pattern_find_refused(const char *pattern, const char *value);
 /* Returns whether a valid pattern accepts an ASCII character at some position of a value. */
 bool pattern_accepts_character(const char *pattern, char character);

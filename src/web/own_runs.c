@@ -15,6 +15,7 @@
 /* The name of a member can be that of its program, which is a part of the definition. */
 #define MEMBER_FIELDS "member member_name state worker started ended exit"
 #define RUNS_SHOWN 20
+#define UNFINISHED_SHOWN 200 /* ten times as many as may wait */
 /* Most users have fewer runs than that, so only this limit ends the search of the history. */
 #define RUNS_AGE_MAX_MS (30 * INT64_C(86400000))
 #define MEMBERS_SHOWN 1000
@@ -135,7 +136,13 @@ await_retry(struct run_page *page, json_t *run, const json_t *task)
 static void
 describe_run(const struct exchange *exchange, json_t *run, const json_t *task)
 {
+	json_t *values = json_object_get(json_object_get(json_object_get(task, "task"), "lineage"), "values");
+
 	copy_members(run, task, RUN_FIELDS);
+	if (start_is_object_of_strings(values))
+		json_object_set(run, "values", values);
+	if (get_count(task, "files_bytes") > 0)
+		put_bool(run, "has_files", true);
 	if (own_run_is_unstarted(task))
 		put_bool(run, "can_withdraw", true);
 	if (has_string(task, "cancelled_by", exchange->user->submitter))
@@ -197,10 +204,30 @@ lacks_records(const json_t *list)
 	return json_object_get(list, "history_error") || get_element(list, "history_losses", 0);
 }
 
+static void on_runs(struct exchange *exchange, json_t *reply);
+
+/* A list begins with the oldest unfinished runs. If they fill it, this lists them all, and returns true. */
+static bool
+list_unfinished(struct exchange *exchange, const json_t *reply)
+{
+	const json_t *last = get_element(reply, "items", RUNS_SHOWN - 1);
+
+	if (!last || json_object_get(last, "ended") || get_bool(exchange->parameters, "only_unfinished"))
+		return false;
+	json_t *request = json_pack("{ss si}", "scope", "live", "count", UNFINISHED_SHOWN);
+
+	put_bool(exchange->parameters, "only_unfinished", true);
+	put_string(request, "queue", get_string(exchange->parameters, "queue"));
+	put_string(request, "schedule", get_string(exchange->parameters, "name"));
+	put_string(request, "submitter", exchange->user->submitter);
+	exchange_call(exchange, "task.list", request, on_runs);
+	return true;
+}
+
 static void
 on_runs(struct exchange *exchange, json_t *reply)
 {
-	if (exchange_pass_error(exchange, reply))
+	if (exchange_pass_error(exchange, reply) || list_unfinished(exchange, reply))
 		return;
 	struct run_page *page = create_page(exchange, json_pack("{ss s[]}", "schema", "zkq.start.runs/1", "items"));
 	json_t *runs = json_object_get(page->body, "items");
@@ -251,6 +278,8 @@ on_members(struct exchange *exchange, json_t *reply)
 			continue;
 		json_t *copy = copy_members(json_object(), member, MEMBER_FIELDS);
 
+		if (get_count(member, "files_bytes") > 0)
+			put_bool(page->body, "has_files", true);
 		/* A member for one worker has not been assigned to it while it waits, or if it was skipped. */
 		put_string(copy, "worker", get_string(json_object_get(member, "task"), "on"));
 		add_value(json_object_get(page->body, "members"), copy);
@@ -337,6 +366,8 @@ on_output_run(struct exchange *exchange, json_t *reply)
 		exchange_fail(exchange, "Usage", "the run has several members; select one of them with ?member=NUMBER");
 	} else if (has_member) {
 		exchange_fail(exchange, "Usage", "the run has no members; omit the parameter 'member'");
+	} else if (has_any(task, "state", "cancelled expired") && !json_object_get(task, "attempt")) {
+		exchange_fail(exchange, "NotFound", "the run has ended before it started, so it has no output");
 	} else {
 		copy_members(exchange->parameters, task, "id");
 		send_output(exchange);

@@ -15,6 +15,8 @@
 
 /* Replies that there is no such job or run, whether or not there is one, and ends the exchange. Returns false. */
 bool start_refuse_unknown(struct exchange *exchange);
+/* object may be NULL. */
+bool start_is_object_of_strings(json_t *object);
 /*
  * Reserves the only change that a user may have in progress, until the exchange is freed. Sets exchange->on_free.
  * Returns false after ending the exchange.

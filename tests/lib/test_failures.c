@@ -256,6 +256,12 @@ START_TEST(activity_omits_unknown_steps_and_adds_the_open_one)
 	ck_assert_int_eq(get_int(reply, "done", 0), 16);
 	ck_assert(get_bool(reply, "partial"));
 	ck_assert_str_eq(list_steps("{'queue':'default'}"), "0:-:true 5:-:- 4:true:-");
+	/* A worker that joins may replace one whose counts of this step are gone. */
+	make("/zkq/assign/w2.aaaaaaaa", "{}");
+	ck_assert_str_eq(list_steps("{'period_seconds':600}"), "5:-:- 4:true:true");
+	put_step(node_plain(NODE_ACTIVITY), 0, "default", 0);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/assign/w2.aaaaaaaa", NULL, 0), RC_OK);
+	ck_assert_str_eq(list_steps("{'period_seconds':600}"), "5:-:- 30:true:true");
 	/* A worker has left, and has taken its totals along. */
 	put_step(node_plain(NODE_ACTIVITY), 0, "default", 100);
 	ck_assert_str_eq(list_steps("{'period_seconds':600}"), "5:-:- 0:true:true");

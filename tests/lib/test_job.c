@@ -504,10 +504,14 @@ START_TEST(retry_of_some_members_carries_the_others)
 	check_contains(retry("/d", "error.message"), "have succeeded, do not exist, or need members");
 	continue_job("/b[1]", "");
 	ck_assert_str_eq(items_as("left_out stages.b stages.c stages.d"), "b[2]:1:1:-");
-	check_contains(get("/b[2]", "", "after"), first);
+	check_contains(get("/b[2]", "", "id"), first);
+	ck_assert_str_eq(get("/b[2]", "", "state"), "failed");
 	invoke("task.retry", "{'ids':['%s/b[2]']}", first);
 	ck_assert_str_eq(items_as("error.code"), "NotEnded");
 	end_all("-dsds");
+	ck_assert_str_eq(get("", "", "job.counts.failed job.counts.skipped job.members.failed job.members.skipped"),
+	    "1:1:3:5");
+	ck_assert_str_eq(get("[*]", ",'states':['failed'],'earlier_members':true", "member state"), "3:failed");
 	strcpy(job, first);
 	ck_assert_str_eq(retry("/b[1]", "existed"), "true");
 	continue_job("/b[2]", "");

@@ -109,7 +109,7 @@ causes_add_members(struct causes *causes, const json_t *job)
 	const char *id = get_string(job, "id");
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
 	json_t *states = json_pack("[ssss]", "failed", "timeout", "lost", "expired");
-	json_t *request = json_pack("{s[s+] so}", "ids", id, "[*]", "states", states);
+	json_t *request = json_pack("{s[s+] so sb}", "ids", id, "[*]", "states", states, "earlier_members", true);
 	json_t *reply;
 	int64_t expected = causes->added;
 

@@ -181,8 +181,9 @@ print_warnings(const json_t *item)
 			    "on a shared file system, repeat that stage with --from",
 		    get_string(item, "final"));
 	if (get_string(item, "left_out"))
-		cli_message("warning: %s has other unsuccessful members, which are skipped, so the new job will end as "
-			    "FAILED; retry it afterwards to run them",
+		cli_message(
+		    "warning: %s has other unsuccessful members, which keep their outcomes, so the new job will "
+		    "end as FAILED; retry it afterwards to run them",
 		    TASK_ID(item));
 	if (get_string(item, "removed_workers"))
 		cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));

@@ -57,6 +57,7 @@ take_result(void *context, const struct found_result *result)
 		.id = result->id,
 		.task_state = summary->state,
 		.has_skipped = summary->has_skipped,
+		.scheduled_ms = summary->scheduled_ms,
 		.dismissed = result->dismissed,
 		.retried = result->retried,
 		.attempt = summary->last,

@@ -21,6 +21,7 @@ struct failure {
 	enum task_state task_state; /* STATE_WAITING for any live task */
 	bool done_elsewhere;        /* the task has then succeeded on another worker */
 	bool has_skipped;           /* members of the job were skipped */
+	int64_t scheduled_ms;       /* for the run of a schedule: its time; otherwise 0 */
 	bool dismissed;             /* a user has acknowledged the failure */
 	bool retried;               /* its result has LABEL_RETRIED */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */

@@ -60,10 +60,17 @@ bool job_member_id(const struct job_info *job, uint32_t number, struct task_id *
  * lists for it, or 0. The caller frees it.
  */
 uint8_t *job_member_states(const struct job_info *job);
+/*
+ * Returns the numbers of the unsuccessful members that a retry has left out, in arena; or NULL. The retry has only a
+ * skipped placeholder for each, so its outcome is still that of an earlier try.
+ */
+const char *job_list_left_out(struct arena *arena, const struct rec_job_data *data);
+/* Returns the numbers that are in both sets, in arena; or NULL if there are none. Each set may be NULL. */
+const char *intersect_numbers(struct arena *arena, const char *one, const char *other);
 
 /*
- * If the task object is that of an ended job, adds "error_line" and "error_hash" of a failed member. Blocks. They are
- * left out if that member cannot be read.
+ * If the task object is that of an ended job, adds "error_line" and "error_hash" of a failed member, which may be one
+ * that a retry has left out. Blocks. They are omitted if that member cannot be read.
  */
 void job_add_error(struct zkq_call *call, json_t *task);
 

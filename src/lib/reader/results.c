@@ -25,6 +25,7 @@
 #include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "core/util/date.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/parse.h"
 #include "lib/reader/describe.h"
@@ -183,6 +184,8 @@ summarize_result(struct arena *arena, const struct zk_reply *reply, struct resul
 	summary->has_skipped = result->job && result->job->counts[STATE_SKIPPED] > 0;
 	if (task_state_is_failure(summary->state))
 		summary->stage = job_name_stage_member(arena, definition);
+	if (result->scheduled_time)
+		date_parse_time(result->scheduled_time, &summary->scheduled_ms);
 	facts->state = task_state_word(summary->state);
 	facts->is_job = result->job != NULL;
 	facts->name = arena_string(arena, result->name);

@@ -16,6 +16,7 @@ struct result_summary {
 	int64_t created_zxid, created_ms; /* of the znode */
 	enum task_state state;
 	bool has_skipped;        /* members of the job were skipped */
+	int64_t scheduled_ms;    /* for the run of a schedule: its time; otherwise 0 */
 	const char *stage;       /* STAGE or STAGE[INDEX] for a labeled member that has failed, or else NULL */
 	struct rec_attempt last; /* its error_line is that of the result */
 	struct rec_attempt *earlier;

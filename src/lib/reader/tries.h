@@ -9,7 +9,7 @@ struct job_tries {
 	struct job_info *jobs; /* the tries that are still stored, the oldest first */
 	int count, room;
 	int shown;        /* the position of the try that is described, counted from 1 */
-	uint16_t *owners; /* by member number: that of the last try up to shown that has the member; 0 = none */
+	uint16_t *owners; /* by member number: that of the last try up to shown that has its outcome; 0 = none */
 	uint32_t highest; /* the highest member number */
 };
 

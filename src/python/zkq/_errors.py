@@ -114,7 +114,7 @@ class RemoteError(Error):
 _CODES: dict[type[Error], str] = {
     ConfigError: "Config ForeignTree IO NoInput NoTree OtherFormat SaslRequired",
     Conflict: "AlreadyRunning Blocked Busy Changed Contested Deleting Ended Exists Incomplete InUse KeyReused NotDrained "
-    "NotEnded NotRunning NotWaiting Paused Stopping Superseded",
+    "NotEnded NotRunning NotWaiting Paused Stopping Superseded ValuesChanged",
     Invalid: "Ambiguous Invalid InvalidValue InvalidWorkers NoSuchDate Usage",
     NotAllowed: "Forbidden NotAllowed ReadOnly Unauthorized Untrusted",
     NotFound: "NoQueue NotFound",

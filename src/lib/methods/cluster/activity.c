@@ -26,6 +26,8 @@ struct activity_reader {
 	 */
 	json_t *open;
 	bool denied;
+	int64_t joined_zxid;  /* when the newest worker joined */
+	bool may_lack_worker; /* since open_ms, the counts of a worker may have gone with its report */
 };
 
 static bool
@@ -109,6 +111,8 @@ on_record(void *context, const struct zk_reply *reply)
 	const struct record *record = &reply->record;
 
 	reader->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc == RC_OK && reply->node.kind == NODE_ASSIGNMENT)
+		reader->joined_zxid = MAX(reader->joined_zxid, reply->stat.czxid);
 	if (!has_record(reply))
 		return;
 
@@ -147,6 +151,7 @@ read_activity(struct zkq_call *call, struct activity_reader *reader)
 		return root->rc == RC_NONODE ? ZKQ_ENOTREE : ZKQ_ENOQUEUE;
 	if (totals->rc == RC_OK)
 		take_totals(reader, totals);
+	const bool had_counts = json_object_size(reader->open) > 0;
 
 	EACH_CHILD (child, hours, NODE_HOUR)
 		if (child->hour >= reader->since_ms / HOUR_MS)
@@ -157,6 +162,9 @@ read_activity(struct zkq_call *call, struct activity_reader *reader)
 	error = call_read(call, on_record, reader);
 	if (error != ZKQ_OK)
 		return error;
+	/* Only the last change of the workers is known. In a cluster that has had no tasks, a join hides no loss. */
+	reader->may_lack_worker =
+	    workers->stat.pzxid > totals->stat.mzxid && (had_counts || workers->stat.pzxid != reader->joined_zxid);
 	return reader->denied ? ZKQ_ENOAUTH : ZKQ_OK;
 }
 
@@ -169,6 +177,8 @@ describe_open_step(struct activity_reader *reader)
 	const char *queue;
 
 	put_time(step, "start", reader->open_ms);
+	if (reader->may_lack_worker)
+		put_bool(step, "partial", true);
 	json_object_foreach (reader->open, queue, sums) {
 		const int64_t done = get_count(sums, "done");
 		const int64_t failed = get_count(sums, "failed");

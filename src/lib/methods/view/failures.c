@@ -18,11 +18,13 @@
 
 #include "core/model/error_line.h"
 #include "core/time/cron_expr.h"
+#include "core/time/run_table.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 #include "lib/handle/connect.h"
 #include "lib/history/coverage.h"
 #include "lib/history/reach.h"
+#include "lib/methods/schedule/table.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
 #include "lib/reader/member_names.h"
@@ -37,14 +39,16 @@
 #define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
 /* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
 #define DRAIN_FAILURES_MIN 3
-/* Cancelled retries of one task that are followed. Labels that were written by hand can form a cycle. */
-#define RETRIES_FOLLOWED 10
+/* Cancelled or partial retries of one task that are followed. Labels that were written by hand can form a cycle. */
+#define RETRIES_FOLLOWED 100
+/* The table of each costs a few round trips. The failures of further schedules stay open. */
+#define SCHEDULES_READ_MAX 100
 
 /* The present state of a failure. A member takes the fate of its job if that comes later in this list. */
 enum fate {
 	FAILURE_IS_OPEN,
 	FAILURE_IS_RETRIED, /* it has a retry, which has not ended or was cancelled */
-	FAILURE_IS_CLOSED,  /* it was dismissed, or its retry has succeeded or is a failure of its own */
+	FAILURE_IS_CLOSED,  /* it was dismissed or repaired, or its retry is a failure of its own */
 };
 
 /* A task or job that has ended as a failure. */
@@ -55,6 +59,9 @@ struct ended {
 	enum fate fate;
 	struct task_id latest; /* the task itself, or its last retry that was found */
 	int retries;
+	/* If failed retries of a job have left members out: those members, and the last such retry. Otherwise NULL. */
+	const char *left_out;
+	struct task_id failed_retry;
 	bool follows_members; /* the job is a problem only as long as its failed members are */
 };
 
@@ -84,7 +91,18 @@ struct grouping {
 
 /* ---- tasks that were retried by hand ---- */
 
-/* Follows a label to the result of the retry, and from a cancelled retry to the next label. */
+/* Notes a retry that has failed. Returns whether it has left out members, whose failures then remain open. */
+static bool
+keeps_failures(struct arena *arena, struct ended *ended, const struct rec_result *retry)
+{
+	const char *left_out = retry->job ? job_list_left_out(arena, &retry->job->data) : NULL;
+
+	ended->left_out = ended->left_out ? intersect_numbers(arena, ended->left_out, left_out) : left_out;
+	ended->failed_retry = ended->latest;
+	return ended->left_out != NULL;
+}
+
+/* Follows a label to the result of the retry, and from a cancelled or partial retry to the next label. */
 static void
 on_retry(void *context, const struct zk_reply *reply)
 {
@@ -102,9 +120,13 @@ on_retry(void *context, const struct zk_reply *reply)
 	} else if (has_record(reply)) {
 		const enum task_state state = reply->record.result.outcome.state;
 
-		if (state == STATE_DONE || task_state_is_failure(state))
+		if (state == STATE_DONE)
 			ended->fate = FAILURE_IS_CLOSED;
-		else if (++ended->retries < RETRIES_FOLLOWED)
+		else if (task_state_is_failure(state))
+			ended->fate = keeps_failures(&grouping->call->arena, ended, &reply->record.result)
+			    ? FAILURE_IS_OPEN
+			    : FAILURE_IS_CLOSED;
+		if (ended->fate != FAILURE_IS_CLOSED && ++ended->retries < RETRIES_FOLLOWED)
 			retry_label_fetch(plan, reply->arg, &ended->latest);
 	}
 }
@@ -119,12 +141,16 @@ read_fates(struct grouping *grouping)
 		job_lookup_key(id, ended->key);
 		if (ended->failure.kind == FAILURE_JOB)
 			HASH_ADD_STR(grouping->jobs, key, ended);
-		if (ended->failure.dismissed)
-			ended->fate = FAILURE_IS_CLOSED;
-		else if (ended->failure.retried)
+		if (ended->failure.retried)
 			retry_label_fetch(&grouping->call->plan, (uint64_t)i, id);
 	}
-	return call_read(grouping->call, on_retry, grouping);
+
+	const int error = call_read(grouping->call, on_retry, grouping);
+
+	for (int i = 0; i < grouping->ended_count; i++)
+		if (grouping->ended[i].failure.dismissed)
+			grouping->ended[i].fate = FAILURE_IS_CLOSED;
+	return error;
 }
 
 /* Returns the ended job that the task is a member of, or NULL. */
@@ -137,6 +163,73 @@ find_job(const struct grouping *grouping, const struct task_id *id)
 	job_lookup_key(id, key);
 	HASH_FIND_STR(grouping->jobs, key, job);
 	return job;
+}
+
+/* Returns the try that stands for the failed members of a job: the last retry that has left them out, or itself. */
+static struct ended *
+find_last_try(const struct grouping *grouping, struct ended *job)
+{
+	struct ended *retry = job && job->left_out ? find_job(grouping, &job->failed_retry) : NULL;
+
+	return retry ? retry : job;
+}
+
+/* ---- runs that their schedules have repaired ---- */
+
+/* Returns whether the table shows that a failed run is no longer open, or that a later try has taken its place. */
+static bool
+is_repaired(const struct rec_cursor *table, const struct ended *run)
+{
+	const struct task_id *id = run->left_out ? &run->failed_retry : &run->failure.id;
+	char text[ID_MAX + 1];
+
+	id_write(id, text);
+	for (const struct rec_run *row = table->runs; row < table->runs + table->run_count; row++)
+		if (row->id && strcmp(row->id, text) == 0)
+			return !row->open && task_state_is_failure(row->state);
+
+	const struct rec_run *row = run_table_find(table, run->failure.scheduled_ms);
+
+	return row && row->state == STATE_DONE && row->ended_ms >= run->failure.attempt.ended_wall_ms;
+}
+
+/* Members take the fate of their job. */
+static bool
+is_open_run(const struct ended *ended)
+{
+	return ended->fate != FAILURE_IS_CLOSED && ended->failure.schedule && worker_name_ok(ended->failure.schedule) &&
+	    !token_is_member(ended->failure.id.token, NULL, NULL);
+}
+
+static int
+close_repaired_runs(struct grouping *grouping)
+{
+	struct zkq_call *call = grouping->call;
+	struct rec_cursor *tables = arena_alloc(&call->arena, SCHEDULES_READ_MAX * sizeof *tables);
+	json_auto_t *positions = json_object(); /* in tables, by QUEUE/SCHEDULE */
+
+	for (struct ended *run = grouping->ended; run < grouping->ended + grouping->ended_count; run++) {
+		if (!is_open_run(run))
+			continue;
+
+		const char *key = arena_printf(&call->arena, "%s/%s", run->failure.id.queue, run->failure.schedule);
+		const int64_t position = get_int(positions, key, (int64_t)json_object_size(positions));
+
+		if (position == SCHEDULES_READ_MAX)
+			continue;
+		if (!json_object_get(positions, key)) {
+			struct loaded_schedule schedule;
+			const int error = schedule_load(call, run->failure.id.queue, run->failure.schedule, &schedule);
+
+			if (error != ZKQ_OK && error != ZKQ_ENOAUTH && error != ZKQ_ENOQUEUE)
+				return error;
+			tables[position] = error == ZKQ_OK ? schedule.table : (struct rec_cursor){ 0 };
+			put_int(positions, key, position);
+		}
+		if (is_repaired(&tables[position], run))
+			run->fate = FAILURE_IS_CLOSED;
+	}
+	return ZKQ_OK;
 }
 
 /* ---- groups ---- */
@@ -232,6 +325,22 @@ add_open_failure(struct arena *arena, struct open_failures *open, const struct e
 	facts->exit_code = 0;
 }
 
+/* Returns whether a retry that has left out other members has repeated this one. */
+static bool
+was_repeated(const struct ended *job, const struct ended *member)
+{
+	const char *rest = job->left_out;
+	struct number_range range;
+	uint32_t number;
+
+	if (!rest || !token_is_member(member->failure.id.token, NULL, &number))
+		return false;
+	while (numbers_read(&rest, &range) && range.first <= number)
+		if (number <= range.last)
+			return (number - range.first) % range.step != 0;
+	return true;
+}
+
 /* Passes the fate of each job on to its failed members, and decides whether these stand for the job. */
 static void
 link_members_to_jobs(struct grouping *grouping)
@@ -242,9 +351,16 @@ link_members_to_jobs(struct grouping *grouping)
 
 		if (!job || job == member)
 			continue;
+		if (was_repeated(job, member)) {
+			member->fate = FAILURE_IS_CLOSED;
+			continue;
+		}
+
+		struct ended *last = find_last_try(grouping, job);
+
 		if (member->fate != FAILURE_IS_CLOSED || !job->failure.has_skipped)
-			job->follows_members = true;
-		member->fate = MAX(member->fate, job->fate);
+			last->follows_members = true;
+		member->fate = MAX(member->fate, MAX(job->fate, last->fate));
 	}
 }
 
@@ -256,7 +372,7 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 	link_members_to_jobs(grouping);
 	for (int i = 0; i < grouping->ended_count; i++) {
 		const struct ended *ended = &grouping->ended[i];
-		const struct ended *job = find_job(grouping, &ended->failure.id);
+		const struct ended *job = find_last_try(grouping, find_job(grouping, &ended->failure.id));
 
 		if (ended->failure.kind == FAILURE_JOB || ended->fate == FAILURE_IS_CLOSED)
 			continue;
@@ -266,7 +382,7 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 
 	/* The members of a long job may have failed before the period, and skipped ones need a retry of the job. */
 	for (const struct ended *job = grouping->jobs; job; job = job->hh.next)
-		if (!job->follows_members && job->fate != FAILURE_IS_CLOSED &&
+		if (!job->follows_members && !job->left_out && job->fate != FAILURE_IS_CLOSED &&
 		    task_state_is_failure(job->failure.task_state))
 			add_open_failure(arena, open, job, job, job->key);
 }
@@ -528,6 +644,8 @@ read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_
 			keep_failure(&grouping, &scan.failures[i]);
 		error = read_fates(&grouping);
 	}
+	if (error == ZKQ_OK)
+		error = close_repaired_runs(&grouping);
 
 	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);

@@ -33,6 +33,7 @@
 /* Of the failed members, about as many are read for their errors. A stage reports its most frequent ones. */
 #define ERRORS_MAX 5
 #define STAGES_MAX 100
+#define SHELL_SHOWN_MAX (32 * 1024) /* bytes */
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
 	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
@@ -65,6 +66,8 @@ struct job_view {
 	const struct job *live; /* in the snapshot; NULL if the job has ended */
 	uint8_t *ends;          /* otherwise, as of job_member_states() */
 	bool *given_up;         /* by member number */
+	uint8_t *left_out; /* by member number: its state in an earlier try if the shown one has left it out, or 0 */
+	long long member;  /* the number of the member that the request names, or -1 */
 	json_t *stages;
 	struct sample *samples;
 	int sample_count, sample_room;
@@ -246,14 +249,30 @@ symbol_of(enum task_state state, bool retried)
 static bool
 is_kept(const struct job_view *view, uint32_t number)
 {
-	return view->job.data.retry_of && view->tries.owners[number] != view->tries.shown;
+	return view->job.data.retry_of && view->tries.owners[number] != view->tries.shown && !view->left_out[number];
+}
+
+static void
+find_left_out(struct job_view *view)
+{
+	const char *numbers = job_list_left_out(&view->call->arena, &view->job.data);
+
+	view->left_out = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *view->left_out);
+	for (int owner = 1; numbers && owner < view->tries.shown; owner++) {
+		uint8_t *states = job_member_states(&view->tries.jobs[owner - 1]);
+
+		EACH_NUMBER (number, numbers)
+			if (view->tries.owners[number] == owner)
+				view->left_out[number] = states[number] ? states[number] : STATE_SKIPPED;
+		free(states);
+	}
 }
 
 /* Returns NULL if the member has ended. */
 static const struct task *
 find_live_member(const struct job_view *view, uint32_t number)
 {
-	return view->live ? job_member(view->live, number) : NULL;
+	return view->live && !view->left_out[number] ? job_member(view->live, number) : NULL;
 }
 
 static enum symbol
@@ -263,6 +282,8 @@ symbol_of_member(const struct job_view *view, uint32_t number)
 	const enum task_state state = job_member_state(view->live, view->ends, number);
 	const bool states_known = view->live || (view->job.summary && view->job.summary->has_members);
 
+	if (view->left_out[number])
+		return symbol_of(view->left_out[number], false);
 	if (task && task->phase == TASK_CLAIMED)
 		return symbol_of(state, task->aux.claim->run > 1);
 	if (task)
@@ -524,10 +545,60 @@ put_errors(json_t *stage)
 
 /* ---- the method ---- */
 
+/* The leader's counts of a live retry have a skipped placeholder for each member that it has left out. */
+static void
+count_left_out_failures(const struct job_view *view)
+{
+	json_t *reply = view->call->reply;
+
+	EACH_NUMBER (number, job_list_left_out(&view->call->arena, &view->job.data)) {
+		if (!task_state_is_failure(view->left_out[number]))
+			continue;
+		add_int(reply, "failed", 1);
+		put_int(reply, "skipped", MAX(get_count(reply, "skipped") - 1, 0));
+	}
+}
+
+/* The shell text of a member has variables in place of {}, so this adds the text as the user has written it. */
+static void
+put_written_shell(const struct job_view *view, const json_t *task)
+{
+	const char *text = view->job.data.stages;
+	json_auto_t *stages = text ? parse_json(text, JSON_ALLOW_NUL, NULL) : NULL;
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	const json_t *given = get_element(json_object_get(json_object_get(lineage, "origin"), "local"), "shell", 0);
+	const bool has_one_stage = json_array_size(view->stages) == 1;
+	/* A successful job has lost its stages, but unless it is a retry, its options are still the same. */
+	const char *shell = !text && has_one_stage && !view->job.data.retry_of ? json_string_value(given) : NULL;
+	const char *member = view->member >= 0 ? arena_printf(&view->call->arena, "%lld", view->member) : NULL;
+
+	EACH_ITEM (stage, stages)
+		if (json_array_size(stages) == 1 ||
+		    (member && intersect_numbers(&view->call->arena, member, get_string(stage, "numbers"))))
+			shell = get_bool(stage, "expand") ? get_string(json_object_get(stage, "task"), "shell") : NULL;
+	if (shell && strlen(shell) <= SHELL_SHOWN_MAX)
+		put_string(view->call->reply, "shell", shell);
+}
+
+static int
+note_dismissal(struct zkq_call *call, const struct task_id *id)
+{
+	if (!has_any(json_object_get(call->reply, "task"), "state", "failed timeout lost expired"))
+		return ZKQ_OK;
+
+	const struct zk_reply *label = call_exists(call, node_label(id, LABEL_DISMISSED));
+	const int error = call_await(call);
+
+	if (error == ZKQ_OK && label->rc == RC_OK)
+		put_bool(call->reply, "dismissed", true);
+	return error;
+}
+
 static int
 describe_members(struct job_view *view, const json_t *task)
 {
 	const json_t *names;
+	struct task_id id;
 	int error = names_load(view->call, &view->job, &names);
 
 	if (error == ZKQ_OK)
@@ -538,6 +609,11 @@ describe_members(struct job_view *view, const json_t *task)
 	view->given_up = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *view->given_up);
 	EACH_NUMBER (number, given_up_list_numbers(&view->call->arena, json_object_get(task, "task")))
 		view->given_up[number] = true;
+	find_left_out(view);
+	put_written_shell(view, task);
+	if (view->member >= 0 && symbol_of_member(view, (uint32_t)view->member) == SYMBOL_FAILED &&
+	    job_tries_find_member(&view->tries, (uint32_t)view->member, &id))
+		put_id(view->call->reply, "failed_member", &id);
 
 	EACH_ITEM (stage, view->stages) {
 		put_suffix(stage, names);
@@ -545,6 +621,8 @@ describe_members(struct job_view *view, const json_t *task)
 		put_states(view, stage);
 	}
 
+	if (view->live)
+		count_left_out_failures(view);
 	error = history_read_results(view->call, REC_RESULT, on_sample, view);
 	if (view->sample_count)
 		qsort(view->samples, (size_t)view->sample_count, sizeof *view->samples, compare_samples);
@@ -636,8 +714,11 @@ static int
 find_job(struct job_view *view, const json_t *request, struct task_id *id)
 {
 	int error = resolve_prefix(view->call, get_string(request, "id"), id);
+	uint32_t number;
 
-	if (error == ZKQ_OK && token_is_member(id->token, NULL, NULL)) {
+	view->member = -1;
+	if (error == ZKQ_OK && token_is_member(id->token, NULL, &number)) {
+		view->member = number;
 		error = job_read_of_member(view->call, id, &view->job);
 		if (error == ZKQ_ESIZE)
 			return call_fail(view->call, error,
@@ -676,6 +757,8 @@ run_get(struct zkq_call *call, const json_t *request)
 
 	if (error == ZKQ_OK)
 		error = view.error;
+	if (error == ZKQ_OK)
+		error = note_dismissal(call, &id);
 	if (error == ZKQ_OK && view.tries.count > 1)
 		error = put_tries(call, &view.tries);
 	job_tries_free(&view.tries);
@@ -683,6 +766,7 @@ run_get(struct zkq_call *call, const json_t *request)
 	free(view.samples);
 	free(view.ends);
 	free(view.given_up);
+	free(view.left_out);
 	const char *name = id.queue[0] ? task_id_format(&call->arena, &id) : get_string(request, "id");
 
 	/* Without the history, tries and members would be missing. */

@@ -84,6 +84,7 @@ describe_brief(const json_t *schedule)
 	json_t *item = json_object();
 
 	copy_members(item, schedule, "name queue times zone paused size next upcoming_series problem reason gaps");
+	copy_members(item, schedule, "recent_runs");
 	put_value(item, "runs", describe_runs(runs));
 	put_usual_duration(item, runs);
 	if (get_count(newest, "exit"))
@@ -200,7 +201,10 @@ put_yaml(struct zkq_call *call, json_t *item)
 static void
 on_run(void *context, int index, json_t *task)
 {
-	copy_members(json_array_get(context, (size_t)index), task, "name");
+	json_t *row = json_array_get(context, (size_t)index);
+
+	put_time(row, "started", get_time(task, "claimed"));
+	copy_members(row, task, "name started");
 }
 
 /* Gives each row the name of its run, which has the values. A run whose result has expired gets none. */
