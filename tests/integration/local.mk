@@ -25,7 +25,10 @@ EXTRA_DIST += \
 	%D%/console/pages.py \
 	%D%/console/test_actions.py \
 	%D%/console/test_budgets.py \
+	%D%/console/test_claims.py \
+	%D%/console/test_controls.py \
 	%D%/console/test_details.py \
+	%D%/console/test_form.py \
 	%D%/console/test_jobs.py \
 	%D%/console/test_pages.py \
 	%D%/console/test_reading.py \
@@ -151,6 +154,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_ids.py \
 	%D%/jobs/test_moved_items.py \
 	%D%/jobs/test_newest_files.py \
+	%D%/jobs/test_partial_retry.py \
 	%D%/jobs/test_receive_optional.py \
 	%D%/jobs/test_rolling.py \
 	%D%/jobs/test_skip_on.py \

@@ -4,7 +4,7 @@
 import { call } from './api.js';
 import { beginAction } from './confirm.js';
 import { h } from './dom.js';
-import { MINUTE, shellLine } from './format.js';
+import { Blank, MINUTE, shellLine } from './format.js';
 import { amend, go, page, param } from './page.js';
 import { queueOf } from './preview.js';
 import { T } from './strings.js';
@@ -38,7 +38,7 @@ function verbOf({ method, request }) {
 }
 
 /** A double click counts as one. line is the equivalent command. */
-const verbButton = (action, subject, line) =>
+const verbButton = (action, subject, line, label = verbOf(action)) =>
 	h(
 		'button.verb',
 		{
@@ -46,13 +46,13 @@ const verbButton = (action, subject, line) =>
 			'data-command': line,
 			onclick: event => event.detail < 2 && beginAction(action, subject),
 		},
-		verbOf(action),
+		label,
 	);
 
-/** The button of a step. A user who may not act gets only the command. */
-export function control({ command: argv, action, canDismiss = true, evicted, id }, subject) {
+/** The button of a step. A user who may not act gets only the command, unless that would be refused. */
+export function control({ command: argv, action, canDismiss = true, evicted, id, isRefused }, subject) {
 	if (!argv || (!action && REPEATS_PAGE.test(argv.join(' ')))) return null;
-	if (!action || !isAllowed(action)) return command({ command: argv });
+	if (!action || !isAllowed(action)) return !isRefused && command({ command: argv });
 	return h(
 		'span.command',
 		{ key: action.method },
@@ -111,6 +111,24 @@ export const scheduleStep = (verb, { name, queue }) => ({
 	action: { method: 'schedule.' + verb, request: { name, queue } },
 });
 
+/** The step that runs a schedule now. Its command has blanks for what the dialog would ask for. */
+export function runNowStep(schedule) {
+	const step = scheduleStep('run', schedule);
+	for (const { name } of schedule.parameters?.filter(each => each.default == null) ?? [])
+		step.command.push('-e', new Blank(name + '=', name));
+	if (schedule.all_workers) step.command.push(new Blank('--on=', 'WORKERS'));
+	return { ...step, isRefused: schedule.paused && isStoredJob(schedule) };
+}
+
+/** Returns the button that cancels the runs of a backfill that have not started, if there are any. */
+export function backfillControl({ name, queue, backfill }) {
+	const action = { method: 'task.cancel', request: { queue }, backfillOf: name };
+	const argv = ['zkq', 'cron', 'cancel', '-Q', queue, name];
+	if (!backfill) return false;
+	if (!isAllowed(action)) return command({ command: argv });
+	return verbButton(action, name, shellLine(argv), S.cancelBackfill);
+}
+
 export const workerStep = (verb, workers) => ({
 	command: ['zkq', 'worker', verb, ...workers],
 	action: { method: 'worker.' + verb, request: { workers } },
@@ -145,7 +163,7 @@ const stepFor = (verb, tasks) =>
 	tasks.length > 0 && {
 		command: ['zkq', verb, ...tasks.map(task => task.id)],
 		action: { method: 'task.' + verb, request: { ids: tasks.map(task => task.id) } },
-		canDismiss: tasks.some(task => markOf(task.state) === 'failed'),
+		canDismiss: tasks.some(task => markOf(task.state) === 'failed' && !task.isDismissed),
 	};
 
 /**

@@ -1,39 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// The days for which a user runs a schedule. They are in the zone of the schedule, whatever that of the browser is.
+// The days for which a user runs a schedule. The server checks them, and reads them in the zone of the schedule.
 
 import { h } from './dom.js';
-import { DAY, SECOND } from './format.js';
 import { T } from './strings.js';
 
 const S = T.backfill;
+const LAST_DAY = '9999-12-31'; // without a maximum, a browser accepts years of six digits
 
-/** Returns how far the clocks of a zone are ahead of UTC at a time, in milliseconds. */
-function offsetAt(timeZone, time) {
-	const name = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }).format(time);
-	const [, sign = '+', hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(name) ?? [];
-	return (sign === '+' ? 1 : -1) * (hours * 3600 + minutes * 60) * SECOND;
-}
-
-/** Returns the times at which the clocks of a zone show wall: two if they move back, and a later one if they skip it. */
-function occurrences(zone, wall) {
-	const candidates = [wall - DAY, wall + DAY].map(near => wall - offsetAt(zone, near));
-	const exact = candidates.filter(time => time + offsetAt(zone, time) === wall);
-	return exact.length > 0 ? exact : [candidates[0]];
-}
-
-const wallClock = (day, time) => Date.parse(`${day}T${time || '00:00'}Z`);
-const timestamp = time => new Date(time).toISOString();
+const localTime = (day, time) => (time ? `${day} ${time}` : day);
 
 /** Returns the members of a request of schedule.run for the values of dayFields(). Throws if they are incomplete. */
-export function dayParameters({ first_day, first_time, last_day, last_time, again, isPartial }, zone) {
+export function dayParameters({ first_day, first_time, last_day, last_time, again, isPartial }) {
 	if (isPartial) throw new Error(S.partial);
 	if (!first_day && (first_time || last_day || last_time)) throw new Error(S.noFirstDay);
 	if (!first_day) return {};
-	const start = timestamp(occurrences(zone, wallClock(first_day, first_time))[0]);
-	if (!last_day && !last_time) return first_time ? { scheduled_time: start } : { day: start };
-	const last = wallClock(last_day || first_day, last_time);
-	const end = last_time ? occurrences(zone, last).at(-1) + SECOND : occurrences(zone, last + DAY)[0];
-	return { since: start, until: timestamp(end), again };
+	const local_last = last_day || last_time ? localTime(last_day || first_day, last_time) : undefined;
+	return { local_first: localTime(first_day, first_time), local_last, only_missing: true, again };
 }
 
 /** Returns the present values of dayFields(). A day that is half typed has no value, and must not mean "now". */
@@ -47,7 +29,19 @@ export function readDays() {
 }
 
 export function dayFields(zone, oninput) {
-	const field = (name, type) => h('label.field', S.fields[name], h('input', { 'data-day': name, type, oninput }));
+	const field = (name, type) =>
+		h(
+			'label.field',
+			S.fields[name],
+			// A half-typed day causes no input event, but must withdraw the preview of a run without one.
+			h('input', {
+				'data-day': name,
+				type,
+				max: type === 'date' && LAST_DAY,
+				oninput,
+				onkeyup: ({ target }) => target.validity.badInput && oninput(),
+			}),
+		);
 	return h(
 		'div.days',
 		h('p.second', S.zone(zone)),

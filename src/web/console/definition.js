@@ -4,7 +4,7 @@
 import { call } from './api.js';
 import { h } from './dom.js';
 import { taskFiles } from './files.js';
-import { SECOND, bytes, stopwatch } from './format.js';
+import { SECOND, bytes, shellWords, stopwatch } from './format.js';
 import { page, taskAddress } from './page.js';
 import { T } from './strings.js';
 import { link, withLinks } from './widgets.js';
@@ -88,6 +88,17 @@ function storedScript(inputs, name, queue) {
 		const text = new TextDecoder().decode(Uint8Array.from(atob(data_base64), byte => byte.charCodeAt(0)));
 		return [{ name, text: !text.includes('\0') && text }];
 	});
+}
+
+const isWords = value => Array.isArray(value) && value.every(word => typeof word === 'string');
+
+/** The whole command if its definition is stored. written is the shell text of an array before zkq has rewritten it. */
+export function commandRow({ command, task }, written) {
+	const shell = written ?? task?.shell;
+	// The arguments of a notification have the whole URL of its webhook.
+	const isCut = command?.endsWith('...') && !command.startsWith('zkq notify ');
+	const whole = typeof shell === 'string' ? shell : isCut && isWords(task?.argv) && shellWords(task.argv);
+	return [T.task.command, command && [block(whole || command), isCut && !whole && h('p.second', S.commandCut)]];
 }
 
 /** The script, the sent files and the environment. The inherited variables have only their names. */

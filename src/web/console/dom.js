@@ -51,16 +51,19 @@ export function h(selector, ...children) {
 
 /** Text that the user has just typed is not assigned again, which could disturb an input method. */
 function setText(field, text) {
-	if (field.value !== text) field.value = text;
+	if (text != null && field.value !== text) field.value = text;
 }
+
+/** The result of a handler is dropped, because the browser would take false for preventDefault(). */
+const asListener = handler => (handler ? event => void handler(event) : null);
 
 function setAttributes(element, attributes) {
 	const old = element.described?.attributes ?? {};
 	for (const name in { ...old, ...attributes }) {
 		const value = attributes[name];
-		if (value === old[name]) continue;
-		if (name.startsWith('on') || name === 'checked') element[name] = value;
-		else if (name === '.value') setText(element, value);
+		if (value === old[name] || name === '.value') continue;
+		if (name.startsWith('on')) element[name] = asListener(value);
+		else if (name === 'checked') element[name] = value;
 		else if (present(value)) element.setAttribute(name, visible(value));
 		else element.removeAttribute(name);
 	}
@@ -75,12 +78,21 @@ function isInUse(list) {
 	);
 }
 
+/** Returns a name for a child that is unique among the siblings that were passed with the same counts. */
+function identify(child, counts) {
+	const kind = `${child?.selector} ${child?.key} `;
+	return kind + (counts[kind] = (counts[kind] ?? 0) + 1);
+}
+
 /** Returns the rows in their present order, with new ones last. Rows that no longer exist stay, marked as gone. */
 function keepOrder(list, rows) {
-	const byKey = new Map(rows.map(row => [row.key, row]));
+	const oldCounts = {};
+	const newCounts = {};
+	const byKey = new Map(rows.map(row => [identify(row, newCounts), row]));
 	const kept = [...list.children].map(({ described: old }) => {
-		const row = byKey.get(old.key) ?? { ...old, attributes: { ...old.attributes, class: 'gone' } };
-		byKey.delete(old.key);
+		const id = identify(old, oldCounts);
+		const row = byKey.get(id) ?? { ...old, attributes: { ...old.attributes, class: 'gone' } };
+		byKey.delete(id);
 		return row;
 	});
 	return [...kept, ...byKey.values()].slice(0, Math.max(kept.length, rows.length));
@@ -97,10 +109,6 @@ export function update(parent, children) {
 	// A new list is not examined, because that would force a layout of the half-built page.
 	if (parent.localName === 'tbody' && parent.firstChild && isInUse(parent))
 		children = keepOrder(parent, children);
-	const identify = (child, counts) => {
-		const kind = `${child?.selector} ${child?.key}`;
-		return kind + (counts[kind] = (counts[kind] ?? 0) + 1);
-	};
 	const oldCounts = {};
 	const newCounts = {};
 	const unused = new Map([...parent.childNodes].map(node => [identify(node.described, oldCounts), node]));
@@ -115,12 +123,14 @@ export function update(parent, children) {
 	let position = parent.firstChild;
 	nodes.forEach((node, i) => {
 		const child = children[i];
-		if (node === position) position = node.nextSibling;
+		// Moving a node would take the focus from it, so the nodes that are in its way move instead.
+		if (node === position || node.contains(document.activeElement)) position = node.nextSibling;
 		else parent.insertBefore(node, position);
 		if (node.described === child) return;
 		if (child.tag) {
 			setAttributes(node, child.attributes);
 			update(node, child.children);
+			setText(node, child.attributes['.value']); // a list needs its options first
 		} else {
 			node.data = visible(child);
 		}

@@ -2,7 +2,7 @@
 // Formats numbers, times and shell commands. Times are RFC 3339 strings or milliseconds; durations are milliseconds.
 
 import { HIDDEN } from './dom.js';
-import { page, param } from './page.js';
+import { ROOT, page, param } from './page.js';
 
 export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
@@ -40,7 +40,8 @@ export function when(time, length) {
 	if (!time) return UNKNOWN;
 	const distance = Math.abs(ms(time) - now());
 	const isNear = distance < DAY / 2 || (date(time) === date(now()) && distance < DAY);
-	const day = isNear ? '' : distance < 6 * DAY ? date(time, 0, 1) : date(time, 1);
+	const isThisYear = date(time, 3, 4) === date(now(), 3, 4);
+	const day = isNear ? '' : distance < 6 * DAY ? date(time, 0, 1) : date(time, 1, isThisYear ? 3 : 4);
 	return `${day} ${clock(time, length)}`.trim();
 }
 
@@ -68,6 +69,13 @@ export function stopwatch(length) {
 	return length < HOUR ? rest.replace(/^0/, '') : `${Math.floor(length / HOUR)}:${rest}`;
 }
 
+/** An argument that ends with a value for the user to fill in. Until then, the shell refuses to run the command. */
+export class Blank {
+	constructor(prefix, name) {
+		Object.assign(this, { prefix, name });
+	}
+}
+
 const PRINTF_ESCAPES = { '\n': '\\n', '\t': '\\t', '\\': '\\\\', '%': '%%' };
 
 /** Escapes what printf or the quotes around its format would interpret. An interactive shell may also expand "!". */
@@ -84,10 +92,17 @@ function printfFormat(text) {
  * the line feeds at the end of such an argument.
  */
 function quote(word) {
+	if (word instanceof Blank) return `${word.prefix}"\${FILL_IN_${word.name}:?}"`;
 	if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
 	const [, option = '', text] = /^(--[a-z-]+=)?(.*)$/s.exec(word);
 	if (text.search(HIDDEN) < 0 && !/[\t\n]/.test(text)) return `${option}'${text.replaceAll("'", "'\\''")}'`;
 	return `${option}"$(printf '${printfFormat(text)}')"`;
 }
 
-export const shellLine = argv => argv.map(quote).join(' ');
+export const shellWords = argv => argv.map(quote).join(' ');
+
+/** A person in the users file has no access key for ZooKeeper, so zkq has to go through this server. */
+export function shellLine(argv) {
+	const needsUrl = page.status.user && argv[0] === 'zkq' && !['admin', 'web'].includes(argv[1]);
+	return shellWords(needsUrl ? ['zkq', `--url=${location.origin}${ROOT}`, ...argv.slice(1)] : argv);
+}

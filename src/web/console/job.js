@@ -3,7 +3,7 @@
 
 import { controls, taskSteps } from './actions.js';
 import { box, drawing, horizontal } from './charts.js';
-import { alerts, inputRows, resultRows } from './definition.js';
+import { alerts, commandRow, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
 import { jobFiles } from './files.js';
 import { SECOND, date, duration, ms, now, when } from './format.js';
@@ -139,10 +139,10 @@ function jobFacts({ task, stages, kind }, schedule, explained = {}) {
 }
 
 /** In a job with one stage, one member stands for all. That of an error still has its whole definition. */
-const memberFacts = member =>
+const memberFacts = (member, job) =>
 	member?.command &&
 	factSection(taskName(member), [
-		[T.task.command, h('code', member.command)],
+		commandRow(member, job.shell),
 		...inputRows(member.task, member.queue, member.inherited_variables),
 	]);
 
@@ -170,9 +170,13 @@ function heading(job, schedule) {
 		task.name ?? job.id,
 		[
 			S.summary(job, isLive(task), delay),
+			job.dismissed && [' ', T.dismissed],
 			latest.id !== job.id && [' ', link(jobAddress(latest.id), S.latest(latest.state))],
 		],
-		controls([...taskSteps([task]), repeatStep(job, schedule)], task.name),
+		controls(
+			[...taskSteps([{ ...task, isDismissed: job.dismissed }]), repeatStep(job, schedule)],
+			task.name,
+		),
 	);
 }
 
@@ -219,7 +223,7 @@ export function render({ job, schedule: reply, explanation, member }) {
 		h(
 			'div.panels',
 			jobFacts(job, schedule, explained),
-			memberFacts(member?.items[0]),
+			memberFacts(member?.items[0], job),
 			job.kind !== 'task' && jobFiles(job),
 		),
 	];

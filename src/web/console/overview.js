@@ -205,7 +205,7 @@ const manualTable = ({ manual, manual_more }) =>
 			[null, '33%', 'right below', control],
 		],
 		manual,
-		row => row.code + row.subject,
+		row => JSON.stringify([row.code, row.action?.request.queue, row.subject]),
 		manual_more && T.more(manual_more),
 	);
 

@@ -7,6 +7,7 @@ export const page = {
 	clockOffset: 0, // the cluster's clock minus the browser's, in milliseconds
 	status: {}, // the server's last status event
 	toast: '', // confirms that a command was copied
+	resolvedTimes: new Map(), // those of range.js, which last for one visit to a view
 	redraw() {}, // set by app.js
 };
 

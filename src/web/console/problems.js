@@ -17,7 +17,7 @@ export function problemMark({ code, level }) {
 }
 
 export function problemAddress({ kind, subject, queue, id, code, error_hash }) {
-	if (error_hash) return address('/failures');
+	if (error_hash) return address('/failures', { error: error_hash });
 	if (kind === 'schedule' && !(id && FAILED_RUN.includes(code))) return scheduleAddress(subject, queue);
 	if (code === 'NoWorker') return address('/workers');
 	if (id) return taskAddress(id);
@@ -39,6 +39,9 @@ export const problemTable = (problems, footer) =>
 						{ href: problemAddress(row) },
 						h('b', row.title),
 					),
+					row.queue &&
+						problems.some(other => other !== row && other.title === row.title) &&
+						h('span.second', ' ', T.actions.queues([row.queue])),
 				],
 			],
 			[C.detail, 0, 'second below', row => row.detail],
@@ -55,6 +58,6 @@ export const problemTable = (problems, footer) =>
 			[C.command, 0, 'right below', control],
 		],
 		problems,
-		row => row.code + row.subject + row.queue + (row.error_hash ?? row.id),
+		row => JSON.stringify([row.code, row.queue, row.subject, row.error_hash ?? row.id]),
 		footer,
 	);

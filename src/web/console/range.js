@@ -3,18 +3,24 @@
 
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, ms, now, wallTime } from './format.js';
-import { amend, go, param } from './page.js';
+import { amend, go, page, param } from './page.js';
 import { T } from './strings.js';
 
 const UNITS = { s: SECOND, m: MINUTE, h: HOUR, d: DAY, w: 7 * DAY };
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday'];
 const S = T.range;
 
-const resolved = new Map(); // a relative time is resolved once, so that the request stays the same
+const LAST_TIME = '9999-12-31T23:59'; // without a maximum, a browser accepts years of six digits
+const resolved = page.resolvedTimes; // a relative time is resolved once, so that the request stays the same
 
 /** Converts between milliseconds and "2026-12-25T22:00" in the displayed time zone. */
 const formatLocal = time => new Date(wallTime(time)).toISOString().slice(0, 16);
-const parseLocal = text => ms(text + (param('utc') ? 'Z' : ''));
+
+/** A day that does not exist is NaN, although Date would take 30 February for 2 March. */
+function parseLocal(text) {
+	const time = ms(text + (param('utc') ? 'Z' : ''));
+	return !Number.isNaN(time) && formatLocal(time).slice(0, 10) === text.slice(0, 10) ? time : NaN;
+}
 
 /** Returns milliseconds, or NaN. A day stands for its beginning. */
 function parseTime(text) {
@@ -38,16 +44,27 @@ export function resolveTime(text) {
 	return resolved.get(key);
 }
 
+/** Whether a field has a time, or is empty. While a year is being typed, it is 2, 20 and 202. */
+const isComplete = ({ value, validity }) => validity.valid && (value === '' || parseLocal(value) > 0);
+
 /** The address gets the time in UTC, so that a link means the same in every time zone. */
 function timeField(name, label) {
 	const time = param(name) === 'all' ? NaN : ms(resolveTime(param(name)));
-	const value = time > 0 ? formatLocal(time) : '';
-	const apply = ({ target }) =>
-		target.value !== value && go(amend({ [name]: new Date(parseLocal(target.value)).toJSON(), from: 0 }));
-	// Every typed digit is a change, so the value is applied only when the user has finished.
-	const onkeydown = event => event.key === 'Enter' && event.target.blur();
-	const onblur = event => setTimeout(apply, 0, { target: event.target });
-	return h('label', label, h('input', { key: value, type: 'datetime-local', value, onblur, onkeydown }));
+	const field = document.querySelector(`.range [name=${name}]`);
+	const isIncomplete = field && !isComplete(field);
+	const isEdited = isIncomplete || (field && field === document.activeElement);
+	const oninput = ({ target }) => {
+		const chosen = target.value && new Date(parseLocal(target.value)).toJSON();
+		if (isComplete(target)) go(amend({ [name]: chosen, dates: 1, from: 0 }), true);
+	};
+	const value = isEdited ? null : time > 0 ? formatLocal(time) : '';
+	return h(
+		'label',
+		{ key: name },
+		label,
+		h('input', { name, type: 'datetime-local', max: LAST_TIME, '.value': value, oninput }),
+		isIncomplete && h('span.amber', S.incomplete),
+	);
 }
 
 /**

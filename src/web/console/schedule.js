@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The page of one schedule: its problem, the grid of its runs, and its definition.
 
-import { controls, scheduleStep } from './actions.js';
+import { backfillControl, controls, runNowStep, scheduleStep } from './actions.js';
 import { alerts, inputRows } from './definition.js';
 import { h } from './dom.js';
 import { when } from './format.js';
@@ -97,13 +97,13 @@ const definition = (schedule, queue, followers = []) =>
 export function schedulePage({ details, queues, followers, runs }, problem) {
 	const schedule = details?.items[0];
 	if (!schedule) return null;
-	const steps = ['run', schedule.paused ? 'resume' : 'pause'].map(verb => scheduleStep(verb, schedule));
+	const steps = [runNowStep(schedule), scheduleStep(schedule.paused ? 'resume' : 'pause', schedule)];
 	return [
 		objectHeading(
-			link(address('/schedules'), T.schedules.all),
+			joined([link(address('/schedules'), T.schedules.all), queueLink(schedule.queue)], ' / '),
 			schedule.name,
 			withLinks(S.state(schedule)),
-			controls(steps),
+			controls(steps, null, backfillControl(schedule)),
 		),
 		problem && problemTable([problem]),
 		isStoredJob(schedule) ? storedRuns(schedule) : scheduleGrid(schedule, runs),

@@ -24,16 +24,17 @@ import {
 	tableSwitch,
 } from './widgets.js';
 
-const COUNT = 50;
-const MIN_COUNT = 20; // schedules on a page; the server returns fewer if they have many runs
+const COUNT = 50; // schedules on a page; the server returns fewer if they have many runs
 const RUNS_KEPT = 50; // by the cluster, for each schedule
 const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
 const BAND = 3; // runs that are closer than this many pixels merge
 const ROW = 33;
 const MIDDLE = 16.5;
-const OTHER_COLUMNS = 150 + 140 + 12 + 180 + 100 + 104; // pixels
+const OTHER_COLUMNS = 200 + 140 + 12 + 180 + 100 + 104; // pixels
 const S = T.schedules;
 const C = T.column;
+
+const pageStarts = new Map(); // by the offset at which a page that was shown ends
 
 export const watches = known => ({
 	schedules: [
@@ -178,7 +179,7 @@ function calendar(schedules) {
 	return table(
 		'calendar stack',
 		[
-			[C.schedule, 150, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
+			[C.schedule, 200, 'name', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
 			[
 				null,
 				140,
@@ -200,9 +201,10 @@ const storedTable = jobs =>
 	table(
 		'stored stack',
 		[
-			[T.storedJob.title, 0, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
+			[T.storedJob.title, 0, 'name', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
 			[null, 140, 'second right', row => S.times(row.times)],
 			[C.lastRun, 180, 'below', lastRun],
+			[C.queue, 100, 'second wide', row => queueLink(row.queue)],
 			[
 				null,
 				104,
@@ -234,8 +236,10 @@ const runTable = schedules =>
 				],
 			],
 		],
-		schedules.flatMap(({ name, runs }) => runs.map(run => ({ name, ...parseRun(run) })).reverse()),
-		run => run.id || run.name + run.due,
+		schedules.flatMap(({ name, queue, runs }) =>
+			runs.map(run => ({ name, queue, ...parseRun(run) })).reverse(),
+		),
+		run => run.id || JSON.stringify([run.queue, run.name, run.due]),
 	);
 
 export function render({ schedules: reply, ...replies }) {
@@ -247,7 +251,13 @@ export function render({ schedules: reply, ...replies }) {
 		return notice(S.none, [S.create, ['zkq', 'cron', 'set', 'hello', '--at', '*/5 * * * *', '--', 'date']]);
 	const stored = items.filter(isStoredJob);
 	const timed = items.filter(item => !isStoredJob(item));
-	const recent = sum(items.map(({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length));
+	const listed = ({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length;
+	const recent = sum(items.map(item => Math.max(listed(item), item.recent_runs)));
+	// Each time keeps only its last run, and runs for old times can have left the table.
+	const mayLackRuns = item =>
+		item.runs.at(-RUNS_KEPT)?.[0] * SECOND > now() - DAY || item.recent_runs > listed(item);
+	const offset = Number(param('from')) || 0;
+	pageStarts.set(offset + items.length, offset);
 	return [
 		h(
 			'div.spread',
@@ -255,21 +265,13 @@ export function render({ schedules: reply, ...replies }) {
 				name ?? S.title(attention, total),
 				name
 					? link(address('/schedules'), S.all)
-					: S.summary(
-							items.length,
-							total,
-							recent,
-							items.some(
-								({ runs }) =>
-									runs.at(-RUNS_KEPT)?.[0] * SECOND > now() - DAY,
-							),
-						),
+					: S.summary(items.length, total, recent, items.some(mayLackRuns)),
 			),
 			legend(timed.length > 0 ? S.legend : {}, tableSwitch('runs')),
 		),
 		!showsTable('runs') && timed.length > 0 && calendar(timed),
 		!showsTable('runs') && stored.length > 0 && storedTable(stored),
 		showsTable('runs') && runTable(items),
-		pager('from', total, items.length, MIN_COUNT),
+		pager('from', total, { size: items.length, previous: pageStarts.get(offset) ?? offset - COUNT }),
 	];
 }

@@ -9,7 +9,7 @@ import { address, go, page, param, queueAddress, setQuery, taskAddress, workerAd
 import { problemAddress, problemMark } from './problems.js';
 import { resolveTime } from './range.js';
 import { T } from './strings.js';
-import { WORKER_MARKS, copy, mark, scheduleAddress, second, taskMark, taskName } from './widgets.js';
+import { WORKER_MARKS, copy, mark, scheduleAddress, second, shownState, taskMark, taskName } from './widgets.js';
 
 const PER_SECTION = 5;
 const MAX_SCHEDULES = 100; // the most that schedule.list returns at once
@@ -30,15 +30,19 @@ const allWorkers = () => search.workers?.groups?.flatMap(group => group.workers)
 
 async function fetchInto(name, method, request, signal) {
 	const current = search;
+	current.pending++;
 	const reply = await call(method, request, signal);
+	current.pending--;
 	if (!signal?.aborted) current[name] = reply;
 	page.redraw();
 }
 
+const literal = text => text.replace(/[[\]\\]/g, '\\$&');
+
 /** The filters of the task list that the query stands for: free text is a worker's name or part of a task's name. */
 function taskFilters({ filters, text }) {
 	if (allWorkers().some(([name]) => name === text)) return { worker: text, ...filters };
-	return text ? { name: `*${text.replace(MEMBER, '$1').replace(/[[\]\\]/g, '\\$&')}*`, ...filters } : filters;
+	return text ? { name: `*${literal(text)}*`, ...filters } : filters;
 }
 
 /** Repeats the request until the section is full or nothing is left. Each call continues with older results. */
@@ -51,23 +55,33 @@ async function searchTasks(request, signal) {
 	}
 }
 
+/** Looks for the text as an ID, and as a member of the jobs that have the name before its slash or bracket. */
+async function searchIds(filters, text, fields, signal) {
+	const ids = /^\S{4,}$/.test(text) ? [text] : [];
+	const [, name, member] = MEMBER.exec(text) ?? [];
+	if (member) {
+		const request = listRequest(key => ({ ...filters, name: literal(name) })[key], PER_SECTION);
+		const { items = [] } = await call('task.list', request, signal);
+		ids.push(...items.filter(item => item.job).map(item => item.id + member));
+	}
+	if (ids.length > 0 && !signal.aborted)
+		await fetchInto('byId', 'task.list', { ids, fields, count: PER_SECTION }, signal);
+}
+
 function lookUpTasks(filters, text) {
 	search.controller?.abort();
 	const { signal } = (search.controller = new AbortController());
-	Object.assign(search, { byId: null, tasks: null, selected: 0 });
+	Object.assign(search, { byId: null, tasks: null, selected: 0, isLookingUp: true });
 	setTimeout(async () => {
-		if (signal.aborted || !search || !Object.keys(filters).length) return;
 		const request = listRequest(name => filters[name], PER_SECTION);
-		const byName = searchTasks(request, signal);
-		const ids = /^\S{4,}$/.test(text) ? [text] : [];
-		const [, name, member] = MEMBER.exec(text) ?? [];
-		if (member) {
-			await byName;
-			for (const item of search?.tasks?.items ?? [])
-				if (item.job && item.name === name) ids.push(item.id + member);
-		}
-		if (ids.length && search)
-			fetchInto('byId', 'task.list', { ids, fields: request.fields, count: PER_SECTION }, signal);
+		if (!signal.aborted && Object.keys(filters).length > 0)
+			await Promise.all([
+				searchTasks(request, signal),
+				searchIds(filters, text, request.fields, signal),
+			]);
+		if (signal.aborted) return;
+		search.isLookingUp = false;
+		page.redraw();
 	}, TYPING_PAUSE);
 }
 
@@ -118,7 +132,7 @@ function results(overview, text, filters) {
 			row => [
 				row.problem ? problemMark(row.problem) : 'done',
 				row.name,
-				T.schedules.times(row.times),
+				`${T.schedules.times(row.times)}, ${T.actions.queues([row.queue])}`,
 				scheduleAddress(row.name, row.queue),
 			],
 		),
@@ -141,7 +155,7 @@ function results(overview, text, filters) {
 			...found.map(task => [
 				taskMark(task),
 				taskName(task),
-				S.task(task, task.ended && when(task.ended)),
+				S.task({ ...task, state: shownState(task) }, task.ended && when(task.ended)),
 				itemAddress(task),
 			]),
 			...(tasks?.matching > PER_SECTION || tasks?.unexamined
@@ -176,7 +190,7 @@ export function searchDialog(overview) {
 		return (search = null);
 	}
 	if (!search) {
-		search = { initial: param('q').trimStart() };
+		search = { initial: param('q').trimStart(), pending: 0 };
 		fetchInto('workers', 'worker.list', { brief: true });
 		fetchInto('schedules', 'schedule.list', { brief: true, count: MAX_SCHEDULES });
 		fetchInto('failures', 'failure.list', { since: resolveTime('all') });
@@ -190,8 +204,14 @@ export function searchDialog(overview) {
 	const sections = Object.entries(results(overview, query.text, filters)).filter(([, rows]) => rows.length);
 	const all = sections.flatMap(([, rows]) => rows);
 	const selected = all[search.selected];
+	// Enter before the first result opens the one that would have been selected.
+	if (search.opensFirst && !search.isLookingUp && search.pending === 0) {
+		search.opensFirst = false;
+		if (selected) queueMicrotask(() => choose(selected));
+	}
 	const onkeydown = event => {
 		const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+		search.opensFirst = event.key === 'Enter' && !selected;
 		if (!selected || (!step && event.key !== 'Enter')) return;
 		event.preventDefault();
 		if (!step) return choose(selected);
@@ -213,8 +233,11 @@ export function searchDialog(overview) {
 			h('span.second.cut', row[2] || null),
 			row === selected && h('kbd', 'enter'),
 		);
-	const status =
-		key === '{}' ? null : search.tasks ? (search.tasks.error?.message ?? S.found(all.length)) : S.searching;
+	const matches = all.filter(row => row[1] !== S.listAll && !Array.isArray(row[3]));
+	const hasMore =
+		all.some(row => row[1] === S.listAll) || sections.some(([, rows]) => rows.length === PER_SECTION);
+	const found = search.tasks?.error?.message ?? S.found(matches.length, hasMore);
+	const status = key !== '{}' && (search.tasks ? found : S.searching);
 	return h(
 		'dialog',
 		{ key: 'search', 'aria-label': T.header.find, onclose: () => param('q') && setQuery(null) },

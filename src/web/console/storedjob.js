@@ -59,7 +59,7 @@ export function storedRuns({ name, last, open_failures: failures = [] }) {
 				],
 			],
 			[C.state, 110, '', run => T.ending({ ...run, state: state(run) })],
-			[C.started, 110, 'right second', run => when(run.started ?? run.at)],
+			[C.started, 110, 'right second', run => when(run.started)],
 			[C.time, 90, 'right second wide', run => duration(run.run_seconds * SECOND)],
 			[
 				null,

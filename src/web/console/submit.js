@@ -3,7 +3,7 @@
 // from the address, so a link cannot propose a command to its reader.
 
 import { actionQueues, mayCall } from './actions.js';
-import { h } from './dom.js';
+import { HIDDEN, h } from './dom.js';
 import { MINUTE } from './format.js';
 import { isInDoubt } from './outcomes.js';
 import { amend, go, page, param, pathId, routeOf, taskAddress } from './page.js';
@@ -15,6 +15,7 @@ const KEY_WORDS = 4; // random words of 32 bits in an idempotency key
 const REPLY_TIMEOUT = MINUTE; // a browser can wait much longer on a dead connection
 const NUMBER = /^\d+(\.\d{1,3})?$/; // zkq counts slots and resources in thousandths
 const SIZE = /^(\d+)(?:\.(\d{1,3}))?([KMGT])(?:i?B|i)?$/;
+const NAME_LENGTH = 32; // characters of a default name; in UTF-8 they fit the 128 bytes of a name
 const S = T.submit;
 
 function parseNumber(text) {
@@ -56,13 +57,20 @@ const FIELDS = {
 	resources: { option: 'res', parse: parseResources, isList: true },
 };
 
+/** The beginning of a command, without comments and leading variables. The server would call each task "sh". */
+function defaultName(shell) {
+	const line = shell.split('\n').find(each => /^\s*[^#\s]/.test(each)) ?? '';
+	const words = line.replace(/^\s*(\w+=("[^"]*"|'[^']*'|\S)*\s*)*/, '').replace(/\s+/g, ' ');
+	return [...words.replace(HIDDEN, '')].slice(0, NAME_LENGTH).join('').trim();
+}
+
 /** Returns { task, argv } for the texts of the form, where argv is the equivalent command, or else { problem }. */
 export function describeTask(texts) {
 	// A quoted word cannot end in a line feed; see quote() in format.js.
 	const task = { shell: texts.shell.replace(/\n+$/, '') };
 	const argv = ['zkq', 'submit', '--queue=' + texts.queue];
 	for (const [name, { option, parse, isList }] of Object.entries(FIELDS)) {
-		const text = texts[name]?.trim();
+		const text = texts[name]?.trim() || (name === 'name' && defaultName(task.shell));
 		if (!text) continue;
 		try {
 			task[name] = parse(text);
@@ -180,9 +188,14 @@ export function submitDialog() {
 	const isComplete = Boolean(argv && opening.queues && texts.queue && texts.shell.trim());
 	const error = draft.error ?? opening.error;
 	const label = { editing: S.submit, sending: S.sending, unknown: S.repeat }[state];
+	const onkeydown = event => {
+		if (event.key !== 'Enter' || event.isComposing || !event.target.matches('input')) return;
+		event.preventDefault();
+		if (isComplete && !event.repeat) send();
+	};
 	return h(
 		'dialog.confirm.submit',
-		{ 'aria-label': S.title, onclose: close },
+		{ 'aria-label': S.title, onclose: close, onkeydown },
 		h('h2', h('b', S.title)),
 		h(
 			'div.fields',

@@ -4,11 +4,11 @@
 import { controls, giveUpStep, priorityButton, taskSteps } from './actions.js';
 import { call } from './api.js';
 import { box, drawing, vertical } from './charts.js';
-import { alerts, inputRows, resultRows } from './definition.js';
+import { alerts, commandRow, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
 import { SECOND, UNKNOWN, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
-import { address, go, jobAddress, page, param, pathId, queueAddress, routeOf, taskAddress } from './page.js';
+import { address, amend, go, jobAddress, page, param, pathId, queueAddress, routeOf, taskAddress } from './page.js';
 import { predecessors, scheduleWatch, stageAddress } from './stages.js';
 import { T } from './strings.js';
 import { workerRefusals } from './tasks.js';
@@ -42,11 +42,22 @@ function attemptsOf(task) {
 
 const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.attempt;
 
+/** Whether the latest try of its job, as job.get describes it, still has the failure of a member. */
+const isLeftOut = (task, latest) => latest?.failed_member === task.id && !latest.task.retried_as;
+
 export function watches({ explanation }) {
 	const task = explanation?.items[0];
 	return {
 		explanation: ['task.explain', { ids: [pathId() + (param('member') ?? '')], compact: true }],
 		job: task?.member != null && ['job.get', { id: task.id, exact: true }],
+		latest: task?.member != null &&
+			markOf(task.state) === 'failed' && [
+				'job.get',
+				{ id: task.id, first: task.member, last: task.member },
+			],
+		own: task?.ended &&
+			task.member == null &&
+			markOf(task.state) === 'failed' && ['job.get', { id: task.id, exact: true }],
 		schedule: scheduleWatch(task),
 		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
 	};
@@ -103,7 +114,7 @@ const attemptRows = attempts =>
 		return h(
 			'div.attempt',
 			mark(kind),
-			h('span', attempt.attempt),
+			h('span', link(amend({ attempt: attempt.attempt, from: null }), attempt.attempt)),
 			h('span.cut', { title: attempt.worker }, attempt.worker && workerLink(attempt.worker)),
 			second(when(started, 8)),
 			h('span.right', stopwatch(runTime(attempt))),
@@ -167,7 +178,7 @@ function details(task, job, stage) {
 		: (task.submitter ?? job?.task.submitter);
 	return facts([
 		...resultRows(task),
-		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
+		commandRow(task, job?.shell),
 		...inputRows(task.task, task.queue, task.inherited_variables),
 		[S.directory, code(cwd)],
 		[
@@ -205,7 +216,7 @@ function details(task, job, stage) {
 	]);
 }
 
-export function render({ explanation, job, schedule, output, errors }) {
+export function render({ explanation, job, latest, own, schedule, output, errors }) {
 	const task = explanation?.items[0];
 	if (!task) return null;
 	if (task.error) return notice(T.state.error({ ...task.error, message: `${task.id}: ${task.error.message}` }));
@@ -218,8 +229,10 @@ export function render({ explanation, job, schedule, output, errors }) {
 	const limit = (task.time_limit_seconds ?? task.task?.time_limit ?? NaN) * SECOND;
 	const attempts = task.given_up ? [] : attemptsOf(task);
 	const isRefused = task.workers && markOf(task.state) === 'waiting';
-	// An ended member can be retried only after its job has ended, and only in the latest try.
-	const canChange = task.member == null || isLive(task) || (job && !isLive(job.task) && !job.task.retried_as);
+	// An ended member can be retried only after its job has ended, and only if no later try has repeated it.
+	const current = job?.task.retried_as ? isLeftOut(task, latest) && latest.task : job?.task;
+	const canChange = task.member == null || isLive(task) || (current && !isLive(current));
+	const isDismissed = markOf(task.state) === 'failed' && (job ?? own)?.dismissed;
 	const parent = job
 		? link(jobAddress(job.id), job.task.name ?? job.id)
 		: link(address('/jobs', { queue: task.queue }), task.queue);
@@ -246,12 +259,13 @@ export function render({ explanation, job, schedule, output, errors }) {
 			(task.left_files ?? (markOf(task.state) === 'failed' && job?.task?.left_files))?.message?.map(
 				line => h('p.amber', line),
 			),
+			isDismissed && h('p.second', T.dismissed),
 			canChange &&
 				controls(
 					[
-						...taskSteps([task]),
+						...taskSteps([{ ...task, isDismissed }]),
 						markOf(task.state) === 'failed' &&
-							giveUpStep(job?.task, task.member_name),
+							giveUpStep(current, task.member_name),
 					],
 					taskName(task),
 					priorityButton(task, taskName(task)),

@@ -44,7 +44,7 @@ export function liveTasks(list, filter) {
 				[
 					T.live.title,
 					0,
-					'',
+					'name',
 					task => [
 						checkbox(task),
 						mark(taskMark(task)),
@@ -72,7 +72,7 @@ export const workerRefusals = task => [
 		[
 			[C.Worker, '25%', '', row => workerLink(row.worker)],
 			[C.why, 0, 'below', T.live.refusal],
-			[C.slots, 70, 'right second', row => number(row.running) + T.of(row.slots)],
+			[C.slots, 70, 'right second', row => number(row.slots_used) + T.of(row.slots)],
 		],
 		task.workers,
 		row => row.worker,

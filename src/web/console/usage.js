@@ -4,7 +4,7 @@
 
 import { callWithProgress, connection } from './api.js';
 import { h } from './dom.js';
-import { DAY, ms, now } from './format.js';
+import { DAY, SECOND, ms, now } from './format.js';
 import { amend, page, param } from './page.js';
 import { rangeControl, resolveTime } from './range.js';
 import { T } from './strings.js';
@@ -14,8 +14,9 @@ import { headline, notice, queueLink, table } from './widgets.js';
 const S = T.usage;
 const PRESET = '30d';
 const MAX_DAILY_PERIOD = 100 * DAY; // a longer period is drawn by month, unless the user chooses days
+const RETRY_TIME = 5 * SECOND; // after an outage has ended a search
 
-let search; // { key, controller, progress, reply, csvAddress }
+let search; // { key, controller, progress, reply, ended, csvAddress }
 
 const chosen = (name, choices, preset) => (Object.hasOwn(choices, param(name)) ? param(name) : preset);
 const grouping = () => chosen('by', S.groups, 'queue');
@@ -43,7 +44,20 @@ async function runSearch(started, request) {
 	const reply = await call({ step: step(), utc_offsets: listOffsets() });
 	// The groups alone may be few enough for the table.
 	started.reply = reply.error?.code === 'TooLarge' ? await call() : reply;
+	started.ended = Date.now();
 	page.redraw();
+}
+
+function refresh() {
+	leave();
+	page.resolvedTimes.clear();
+}
+
+/** Whether the search has failed in an outage, which has ended. */
+function isWorthRepeating({ reply, ended }) {
+	const isOutage =
+		reply?.error && [undefined, 'Unreachable', 'NoAnswer', 'Overloaded'].includes(reply.error.code);
+	return isOutage && !connection.serverLost && !connection.zookeeperLost && Date.now() - ended > RETRY_TIME;
 }
 
 function startSearch() {
@@ -83,7 +97,7 @@ const controls = () => [
 	h(
 		'div.range.inline.second',
 		choiceLinks('by', S.groups, grouping(), S.by),
-		h('button.link', { onclick: () => (leave(), page.redraw()) }, S.refresh),
+		h('button.link', { onclick: () => (refresh(), page.redraw()) }, S.refresh),
 		search.reply?.groups && csvLink(),
 	),
 	h(
@@ -127,6 +141,7 @@ function heading({ reply, progress }) {
 
 export function render() {
 	if (connection.unauthorized) return leave();
+	if (search && isWorthRepeating(search)) refresh();
 	startSearch();
 	const { reply } = search;
 	return [

@@ -68,7 +68,10 @@ const MARKS = {
 export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
 /** A prefetched task has the state "running" in the API, although it still waits for a slot on its worker. */
 const isPrefetched = task => task.state === 'running' && task.reason === 'NotStarted';
-export const shownState = task => (isPrefetched(task) ? 'assigned' : task.state);
+export function shownState(task) {
+	if (task.given_up && task.state === 'done' && !task.job) return T.job.legend.abandoned;
+	return isPrefetched(task) ? 'assigned' : task.state;
+}
 /** A member that was given up, or a job with such members, is done, but must not look like a success. */
 export const taskMark = task =>
 	task.given_up && task.state === 'done' ? 'abandoned' : markOf(isPrefetched(task) ? 'waiting' : task.state);
@@ -171,15 +174,16 @@ const textOf = content =>
 		.join('');
 
 /** Links to the adjacent pages of a list. The parameter "name" holds the number of rows that are skipped. */
-export function pager(name, total, size = PAGE_SIZE, stepBack = size) {
+export function pager(name, total, { size = PAGE_SIZE, previous, hasMore = false } = {}) {
 	const offset = Number(param(name)) || 0;
+	const hasNext = offset + size < total || hasMore;
 	return (
-		(total > size || offset > 0) &&
+		(hasNext || offset > 0) &&
 		h(
 			'p.inline.second',
-			T.rows(offset + 1, Math.min(offset + size, total), total),
-			offset > 0 && link(amend({ [name]: Math.max(0, offset - stepBack) }), T.previous),
-			offset + size < total && link(amend({ [name]: offset + size }), T.next),
+			T.rows(offset + 1, Math.min(offset + size, total), total, hasMore),
+			offset > 0 && link(amend({ [name]: Math.max(0, previous ?? offset - size) }), T.previous),
+			hasNext && link(amend({ [name]: offset + size }), T.next),
 		)
 	);
 }

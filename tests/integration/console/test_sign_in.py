@@ -283,7 +283,7 @@ class Users(usersfile.UsersCase):
             page.wait_for_text("Sign out (alice@example.org)", "in-render")
             self.assertEqual(page.texts("main .verb"), ["Release", "Cancel", "Change priority"])
             self.assertEqual(page.layout_problems((320, 1000, 1440)), [])
-            page.visit("/task/" + tasks["sales"], "in-sales", "zkq cancel")
+            page.visit("/task/" + tasks["sales"], "in-sales", " cancel sales.")
             self.assertEqual(page.texts("main .verb"), [])
             self.set_users(alice=None)
             page.wait_for_text("Access key or personal token")

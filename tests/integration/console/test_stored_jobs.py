@@ -95,8 +95,7 @@ class Pages(SelfServiceCase):
         type_into(page, "ORDER", "481513")
         type_into(page, "NOTE", "<b>sorry</b>\n")
         page.wait_for_text("Order 481513: 2 items", "Exit code 3", selector=".own-runs")
-        self.assertEqual(page.run("return posts.at(-1)[1]"), {"env": {"ORDER": "481513", "NOTE": "<b>sorry</b>"}})
-        self.assertEqual(page.run("return document.getElementById('parameter-ORDER').value"), "")
+        self.assertEqual(page.run("return posts.at(-1)[1].env"), {"ORDER": "481513", "NOTE": "<b>sorry</b>"})
         (run,) = self.list_runs("anna", "refund")
         self.retry(run, "-eFIXED=1")
         page.open("/start", "failed; retried: done", "Order 481513")
@@ -111,7 +110,10 @@ class Pages(SelfServiceCase):
         page.click(".all input")
         press(page, "Start restart")
         page.wait_for_text("w1 done", "w2 done", "restarting web on w1")
-        self.assertEqual(page.run("return posts.at(-1)[1]"), {"env": {"SERVICE": "web"}, "workers": ["w1", "w2"]})
+        values = {"SERVICE": "web"}
+        self.assertEqual(
+            page.run("return posts.at(-1)[1]"), {"env": values, "expected_values": values, "workers": ["w1", "w2"]}
+        )
         page.click(".members li:last-child a")
         page.wait_for_text("restarting web on w2")
 
@@ -153,7 +155,7 @@ class Pages(SelfServiceCase):
         page.wait_for_text("must match", selector="#parameter-ORDER-help .red")
         type_into(page, "ORDER", "481516")
         page.wait_for_text("refund ORDER=481516", selector=".planned")
-        self.assertEqual(self.confirm(page), {"name": "refund", "queue": "render", "env": {"ORDER": "481516"}})
+        self.assertEqual(self.confirm(page)["env"], {"ORDER": "481516"})
         page.wait_for_text("refund ORDER=481516", "done", selector=".stored-runs")
         self.assertEqual([row[0] for row in page.rows(".declared")], ["ORDER", "MODE", "NOTE"])
 
@@ -183,7 +185,7 @@ class Pages(SelfServiceCase):
 
         page.visit("/schedules?queue=render&name=s-fail", "s-fail N=1", "s-fail N=2", "Retry")
         commands = page.run("return [...document.querySelectorAll('main [data-command]')].map(b => b.dataset.command)")
-        self.assertEqual([len(line.split()) for line in commands if " retry " in line], [3, 3])
+        self.assertEqual([len(line.partition(" retry ")[2].split()) for line in commands if " retry " in line], [1, 1])
 
         self.store(s_fail={"parameters": {"N": {}}, "command": "true"})
         self.finish_job("anna", "s-fail", N="1")

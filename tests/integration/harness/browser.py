@@ -209,6 +209,32 @@ class Browser:
     def click(self, selector):
         self.driver.find_element("css selector", selector).click()
 
+    def type(self, selector, *keys):
+        """Clicks on the beginning of a field, which is the first part of a date, and presses the keys."""
+        field = self.wait(lambda: self.driver.find_elements("css selector", selector), selector)[0]
+        self.run("arguments[0].scrollIntoView({ block: 'center' })", field)
+        left, top, _, bottom = self.box(field)
+        self.click_at(left + 14, (top + bottom) / 2)
+        self.press(*keys)
+
+    def box(self, element):
+        """Returns the left, top, right and bottom of an element in the window."""
+        script = "const { left, top, right, bottom } = arguments[0].getBoundingClientRect();"
+        return self.run(script + "return [left, top, right, bottom]", element)
+
+    def center(self, element):
+        left, top, right, bottom = self.box(element)
+        return (left + right) / 2, (top + bottom) / 2
+
+    def mouse(self, event, x, y):
+        """Sends mouseMoved, mousePressed or mouseReleased to whatever is at a point of the window."""
+        button = {} if event == "mouseMoved" else {"button": "left", "clickCount": 1}
+        self.devtools("Input.dispatchMouseEvent", type=event, x=x, y=y, **button)
+
+    def click_at(self, x, y):
+        for event in "mouseMoved", "mousePressed", "mouseReleased":
+            self.mouse(event, x, y)
+
     def run(self, script, *arguments):
         """Runs the body of a JavaScript function. If it returns a promise, waits for its value."""
         return self.driver.execute_script(script, *arguments)

@@ -344,13 +344,31 @@ class SingleSignOn(usersfile.UsersCase):
         self.assertEqual(self.request("bob", "/v1/queues/render/schedules/refund", job, "PUT").status, 201)
         write(self.users_file, read(self.users_file) + "carol@example.org render/refund never proxy\n", 0o640)
         page.use_proxy(page.origin, password)
-        page.open("/start")
-        page.use_single_sign_on()
-        page.wait_for_text("Start refund", "Sign out (carol@example.org)")
+        page.open("/start", "Start refund", "Sign out (carol@example.org)")
         page.driver.find_element("id", "parameter-ORDER").send_keys("17\n")
         page.wait_for_text("Started refund ORDER=17")
         last = self.audit()[-1]
         self.assertEqual((last["user"], last["changed"][0]["values"]), ("carol@example.org", {"ORDER": "17"}))
+
+        # The page does not sign in by itself after "Sign out", not even in a later visit.
+        page.click(".signout")
+        page.wait_for_text("Use single sign-on", "Access key")
+        page.run("sessionStorage.clear()")
+        page.open("/start", "Use single sign-on")
+        self.assertNotIn("key file", page.text())
+        page.use_single_sign_on()
+        page.wait_for_text("Start refund")
+
+        # Nor does it after a refusal.
+        write(self.users_file, read(self.users_file).replace("carol", "#"), 0o640)
+        page.wait_for_text("Your session has ended")
+        page.use_proxy(page.origin, password)
+        page.open("/start", "no valid line for your name", "Use single sign-on")
+        page.run("sessionStorage.clear()")
+        if password:  # the refusal has made the browser forget it
+            page.driver.get(page.origin.replace("://", "://%s@" % password) + "/console/icon.svg")
+        page.open("/start", "Use single sign-on")
+        self.assertNotIn("no valid line", page.text())
 
     def test_passwords(self):
         with self.serve() as cluster:

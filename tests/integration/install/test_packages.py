@@ -265,9 +265,7 @@ class Packages(unittest.TestCase):
 
             with machine.network(), browser.Browser() as page:
                 page.use_proxy("https://127.0.0.1", "sam%40example.org:secret")
-                page.open("/start")
-                page.use_single_sign_on()
-                page.wait_for_text("Start refund")
+                page.open("/start", "Start refund")
                 type_into(page, "MODE", "apply")
                 type_into(page, "ORDER", "481516\n")
                 page.wait_for_text("apply the refund of order 481516")
