@@ -29,5 +29,3 @@ struct json_t *task_list_old_defaults(const struct json_t *task, const struct js
  * each stage. The tasks stay as they are, because clients identify a schedule by their hash. record may be NULL.
  */
 void task_add_old_defaults_of_schedule(struct json_t *record);
-/* For the decoder: gives a task with the old defaults their values, and records these in spec->implied. */
-void task_imply_old_defaults(struct task_spec *spec);

@@ -17,6 +17,7 @@ libcodec_a_SOURCES = \
 	%D%/json_job.c \
 	%D%/json_left.c \
 	%D%/json_numbers.c %D%/json_numbers.h \
+	%D%/json_old_defaults.c \
 	%D%/json_placing.c \
 	%D%/json_policy.c \
 	%D%/json_queue.c \
