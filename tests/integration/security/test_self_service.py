@@ -525,13 +525,15 @@ class Attacks(SelfServiceCase):
         self.refuse("anna", job_path("refund"), {"env": {"ORDER": "300001\n"}})
 
     def check_members(self):
-        """No member of schedule.run is passed on, other than the four that the route declares."""
+        """No member of schedule.run is passed on, other than those that the route declares."""
         path = job_path("refund")
         members = schema.schema_of("schedule.run", "request")["properties"]
-        for name in {*members, "restricted", "by", "task"} - {"env", "workers", "all_workers", "dry_run"}:
+        declared = {"env", "expected_values", "workers", "all_workers", "dry_run"}
+        for name in {*members, "restricted", "by", "task"} - declared:
             self.assertIn("can have only", self.refuse("anna", path, {"env": ORDER, name: None})["error"]["message"])
         for name, value in ("workers", ["w1"]), ("workers", "w1"), ("all_workers", True), ("dry_run", "no"):
             self.refuse("anna", path, {"env": ORDER, name: value})
+        self.refuse("anna", path, {"env": ORDER, "expected_values": {"ORDER": 1}})
         for body in b'{"env":{"ORDER":"300001","ORDER":"300002"}}', b"[]", b"{", {"env": ["ORDER=300001"]}:
             self.refuse("anna", path, body)
         self.refuse("anna", path, {"env": ORDER}, Idempotency_Key="k")
