@@ -198,7 +198,8 @@ class Jobs(unittest.TestCase):
             self.assertEqual(page.layout_problems((320, 1440)), [])
             page.visit("/task/%s_2" % retry, "Given up: a retry by", "no output or files")
             page.visit("/jobs", "done, 2 given up")
-            page.visit("/jobs?job=" + retry, "done, given up")
+            page.visit("/jobs?job=" + retry, "given up")
+            page.wait(lambda: "given up" in [row[1] for row in page.rows(".jobs")], "the member is not called done")
             page.visit("/schedules?name=parts&queue=default", "given up")
             self.assertEqual(len(page.texts(".grid path.abandoned")), 3)
 
