@@ -160,7 +160,7 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 		snprintf(buffer, TASK_TEXT_SIZE, "exit %d", code);
 	if (is_in_state(task, "timeout"))
 		append_clause(buffer, "", "time limit");
-	else if (reason && !has_string(task, "state", reason))
+	if (reason && !has_string(task, "state", reason))
 		append_clause(buffer, "", task_reason(task, text));
 	if (retried_as)
 		append_clause(buffer, "retried as ", retried_as);

@@ -118,6 +118,16 @@ class Background(unittest.TestCase):
             self.assertEqual(cluster.result(drained)["state"], "done")
             cluster.judge()
 
+    def test_time_limit_repeats_only_a_requested_wait(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            for orphans, ending in (("fail", ("failed", "BackgroundKilled", 1)), ("wait", ("timeout", "TimeLimit", 2))):
+                options = ["--orphans=" + orphans, "--time-limit=2s", "--retries=1", "--retry-delay=1ms"]
+                done = cluster.zkq("run", "--name=" + orphans, *options, "--shell", "sleep 1000 &")
+                self.assertRegex(done.stderr, r"processes \(sleep\) still ran at the time limit.*raise the limit")
+                result = show(cluster, orphans)
+                self.assertEqual((result["state"], result["reason_code"], result["attempt"]), ending)
+
     def test_run_names_the_processes(self):
         with Cluster() as cluster:
             self.start(cluster)

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -646,16 +647,22 @@ announce_wait(struct attempt *attempt)
 	notify_host(attempt, NEWS_MESSAGE);
 }
 
+/* Only a wait that the user has asked for ends as a timeout, because a retry would repeat the successful command. */
 static void
-stop_background(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms)
+stop_background(struct attempt *attempt, bool is_at_limit)
 {
+	const bool is_requested = attempt->state.background.seconds == INT_MAX;
+
 	if (attempt->state.verdict.condition != VERDICT_ALWAYS) {
 		char *names = background_list_names(attempt);
 
-		attempt_outcome_name_background(attempt, reason, names);
+		attempt_outcome_name_background(attempt, names, is_at_limit, is_requested);
 		free(names);
 	}
-	attempt_stop(attempt, state, reason, grace_ms);
+	if (is_requested)
+		attempt_stop(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
+	else
+		attempt_stop(attempt, STATE_FAILED, END_BACKGROUND_KILLED, -1);
 }
 
 /* ---- CLEARING ---- */
@@ -921,7 +928,7 @@ attempt_on_report(struct attempt *attempt, const struct watchdog_message *report
 		if (main_process_runs(attempt))
 			attempt_stop(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
 		else if (attempt_state_is_waiting(&attempt->state))
-			stop_background(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
+			stop_background(attempt, true);
 		break;
 	case WATCHDOG_PAUSED:
 		handle_pause(attempt);
@@ -980,7 +987,7 @@ attempt_poll(struct attempt *attempt)
 		free(find_strays(attempt, STRAYS_POSSIBLE).pids);
 		break;
 	case ACTION_STOP_BACKGROUND:
-		stop_background(attempt, STATE_FAILED, END_BACKGROUND_KILLED, -1);
+		stop_background(attempt, false);
 		break;
 	case ACTION_CHECK_DISK:
 		notify_host(attempt, NEWS_SLOW_DISK);

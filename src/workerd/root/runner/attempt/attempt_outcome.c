@@ -172,13 +172,14 @@ has_nothing_to_do(const struct attempt *attempt)
 }
 
 void
-attempt_outcome_name_background(struct attempt *attempt, enum end_reason reason, const char *names)
+attempt_outcome_name_background(struct attempt *attempt, const char *names, bool is_at_limit, bool is_requested)
 {
+	const char *remedy = is_at_limit ? "raise the limit and add --orphans=wait" : "add --orphans=wait";
+
 	attempt->outcome.reason = arena_printf(&attempt->arena,
 	    "its command succeeded, but background processes (%s) still ran %s, and were killed; %s, or --orphans=kill "
 	    "if their work does not matter",
-	    names, reason == END_TIME_LIMIT ? "at the time limit" : "two minutes later",
-	    reason == END_TIME_LIMIT ? "raise the limit" : "add --orphans=wait");
+	    names, is_at_limit ? "at the time limit" : "two minutes later", is_requested ? "raise the limit" : remedy);
 }
 
 static void

@@ -31,8 +31,11 @@ void attempt_outcome_skip(struct attempt *attempt, const char *why);
 
 /* ---- attempts whose processes have ended; call these in this order ---- */
 
-/* Sets the text of an attempt that is about to be stopped for reason while it waits for the processes in names. */
-void attempt_outcome_name_background(struct attempt *attempt, enum end_reason reason, const char *names);
+/*
+ * Sets the text of an attempt that is about to be stopped while it waits for the processes in names. is_at_limit is
+ * true if its time limit is the cause, and is_requested if it has --orphans=wait.
+ */
+void attempt_outcome_name_background(struct attempt *attempt, const char *names, bool is_at_limit, bool is_requested);
 /* Evaluates the exit status, the verdict and any orphaned processes. */
 void attempt_outcome_evaluate(struct attempt *attempt);
 /* Returns whether a fault of this machine has kept the files of a successful command from being packed. */
