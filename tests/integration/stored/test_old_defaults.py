@@ -110,6 +110,19 @@ class OldDefaults(unittest.TestCase):
             check_old_schedules(self, client, schedules)
 
     @stories.direct
+    def test_change_that_reads_the_files_again(self):
+        with Cluster() as cluster:
+            client = self.start(cluster)
+            client.write("stages.yaml", "stages: {one: {shell: %s}}\n" % json.dumps(PROBE))
+            client.write("work.env", "WORK=%s\n" % self.work_dir)
+            client.zkq("cron", "set", "job", "--at=never", "--kill-grace=0", "--file=stages.yaml")
+            self.age(cluster, "job")
+            client.zkq("cron", "set", "job", "--env-file=work.env")
+            self.assertEqual(run(client, "job"), {OLD})
+            client.zkq("cron", "set", "job", "--file=stages.yaml")
+            self.assertEqual(run(client, "job", "--again"), {NEW})
+
+    @stories.direct
     def test_retries(self):
         with Cluster() as cluster:
             client = self.start(cluster)
