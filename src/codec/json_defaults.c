@@ -26,6 +26,17 @@ task_has_old_defaults(const json_t *task)
 	return has_command(task) && !json_object_get(json_object_get(task, "lineage"), "defaults");
 }
 
+bool
+job_has_old_defaults(const json_t *job)
+{
+	const json_t *stages = json_object_get(job, "stages");
+
+	for (size_t i = 0; i < json_array_size(stages); i++)
+		if (task_has_old_defaults(json_object_get(json_array_get(stages, i), "task")))
+			return true;
+	return false;
+}
+
 void
 task_set_old_defaults(json_t *task, bool is_old)
 {

@@ -15,6 +15,8 @@
 
 /* Returns whether the JSON of a stored task has a command and the old defaults. task may be NULL. */
 bool task_has_old_defaults(const struct json_t *task);
+/* Returns whether a stage of a numbered job has them. job may be NULL. */
+bool job_has_old_defaults(const struct json_t *job);
 /* Adds or removes the mark of the present defaults. A lineage that is not an object stays, and is invalid. */
 void task_set_old_defaults(struct json_t *task, bool is_old);
 /* Returns the text of a valid task with the mark, if there is room for that, in arena, and updates *len. */

@@ -269,6 +269,19 @@ class Work(unittest.TestCase):
             cluster.ready(1)
             old_defaults.check_old_schedules(self, client, schedules)
 
+    def test_retry_that_reads_files_keeps_old_defaults(self):
+        with mixed.Cluster(NEW) as cluster:
+            cluster.start_all()
+            client = mixed.Client(cluster, "user", OLD, by_url=False)
+            probe = 'echo {a,b}; [ -n "${FIXED-}" ]'
+            client.write("job.yaml", "stages: {one: {shell: %s}}\n" % json.dumps(probe))
+            client.write("fixed.env", "FIXED=1\n")
+            tasks = [client.zkq("submit", form).stdout.strip() for form in ("--file=job.yaml", "--shell=" + probe)]
+            client.zkq("wait", *tasks, code=1)
+            client.build = mixed.build_of(NEW)
+            for task in tasks:
+                self.assertEqual(client.zkq("retry", "--follow", "--env-file=fixed.env", task).stdout, "{a,b}\n")
+
     def test_client_is_upgraded_between_tries(self):
         """The new client continues a pipeline with the notes that the old one has left, and the reverse."""
         with mixed.Cluster(OLD) as cluster:
