@@ -386,7 +386,8 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 
 	if (json_object_get(task, "job"))
 		return summarize_job(task, outcome);
-	if (is_in_state(task, "done") && worker && (get_bool(task, "orphans_killed") || json_object_get(task, "left_files")))
+	if (is_in_state(task, "done") && worker &&
+	    (get_bool(task, "orphans_killed") || json_object_get(task, "left_files")))
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker && !get_bool(task, "given_up") ? worker : outcome);
