@@ -63,7 +63,7 @@ size_t text_quoted_len(const char *bytes, size_t len);
 
 /* The names of all fields that were read, for detecting unknown ones. May contain duplicates. */
 struct fields_read {
-	const char *keys[128];
+	const char *keys[192];
 	int count;
 };
 
