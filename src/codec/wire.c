@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "codec/json.h"
-#include "codec/json_defaults.h"
 #include "codec/path.h"
 #include "codec/signature.h"
 #include "core/util/alloc.h"
@@ -177,8 +176,6 @@ check_inbox_task(struct arena *arena, struct rec_task *task)
 
 	if (!task->invalid && task_decode_strict(arena, task->text, task->len, &spec, &task->invalid))
 		task->invalid = task_check_single(&spec);
-	if (!task->invalid)
-		task->text = task_mark_text(arena, task->text, &task->len);
 }
 
 static void

@@ -547,6 +547,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 		const struct rec_task made = { .text = arena_copy(&d->plan->arena, task->text, task->len),
 			.len = task->len,
 			.set_at = true,
+			.is_from_inbox = true,
 			.at_wall_ms = task->ctime_ms,
 			.accepted_ms = task->accepted_ms,
 			.priority = task->priority,
