@@ -21,10 +21,15 @@ check_references(const char *text)
 }
 
 static const char *
-check_unquoted(const char *value)
+trim_unquoted(char *value)
 {
+	size_t len = strlen(value);
+
 	if (strstr(value, " #") || strstr(value, "\t#"))
 		return "a comment needs its own line; to keep the #, enclose the value in single quotes";
+	/* Editors do not show these blanks, and a shell and dotenv drop them. */
+	while (len > 0 && strchr(BLANK, value[len - 1]))
+		value[--len] = '\0';
 	return check_references(value);
 }
 
@@ -35,7 +40,7 @@ env_value_unquote(char *value)
 	const char quote = *opening;
 
 	if (quote != '"' && quote != '\'')
-		return check_unquoted(value);
+		return trim_unquoted(value);
 
 	const char *closing = strchr(opening + 1, quote);
 
