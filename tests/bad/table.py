@@ -1111,7 +1111,7 @@ Command(
     0,
     None,
     out='"cpus":0.5,"resources":{"disk":1.5,"gpu":1,"mem":1073741824},"where":"ssd && zone==eu","not_on":\\["w1","w2"\\],"spread":{"zone":2},'
-    '"group":"a b","limits":{"api":1,"db":3},"near":"48.85,2.35","preemptible":true}',
+    '"group":"a b","limits":{"api":1,"db":3},"near":"48.85,2.35","preemptible":true,',
 )
 for text in ("", "-1", "10", "0x1", "1.0", "007x", "99999999999999999999", " 1"):
     Command(

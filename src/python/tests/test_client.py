@@ -441,7 +441,9 @@ def test_left_files(client, tmp_path):
 
 
 def test_killed_orphans(client):
-    job = client.array("[ {} = 1 ] || { sleep 600 & }", range(1, 3), shell=True, kill_grace=0).wait(check=True)
+    job = client.array("[ {} = 1 ] || { sleep 600 & }", range(1, 3), shell=True, kill_grace=0, orphans="kill").wait(
+        check=True
+    )
     assert job.orphans_killed
     assert [member.orphans_killed for member in job.members()] == [False, True]
 

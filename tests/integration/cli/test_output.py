@@ -2395,7 +2395,7 @@ def schedules():
         0,
         err="",
         out="Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, like all times shown\n"
-        "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
+        "Policy    overlap report, catch up last, start within 10m\nState     active\n"
         "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\n"
         "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed"
         " (scheduled runs only)\n"

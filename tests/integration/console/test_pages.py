@@ -53,7 +53,7 @@ class Console(unittest.TestCase):
 
     def test_killed_orphans(self):
         with open_console(democlusters.start_empty) as (cluster, _, page):
-            (job,) = cluster.submit("--array=1-2", "--kill-grace=0", "--shell", "sleep 1000 &")
+            (job,) = cluster.submit("--array=1-2", "--kill-grace=0", "--orphans=kill", "--shell", "sleep 1000 &")
             for address in "/job/" + job, "/task/%s%%5B1%%5D" % job:
                 page.visit(address, "that outlived the main process were killed")
 

@@ -112,11 +112,20 @@ def schedule_znodes(name, times, argv, cursor=None, task=None, **record):
         "times": times,
         **BERLIN,
         "overlap": "skip",
+        "reports_overlap": True,
         "catch_up": "last",
         **record,
         "by": "anna@desk",
         "at": PAST,
-        "task": {"v": 1, "argv": argv, "name": name, "kill_grace": 30.0, "priority": 5, **(task or {})},
+        "task": {
+            "v": 1,
+            "argv": argv,
+            "name": name,
+            "kill_grace": 30.0,
+            "priority": 5,
+            "lineage": {"defaults": 2},
+            **(task or {}),
+        },
     }
     path = "%s/schedules/%s" % (QUEUE, name)
     return {

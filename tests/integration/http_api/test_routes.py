@@ -113,6 +113,7 @@ class Notices(unittest.TestCase):
 
             orphan, done = {
                 "argv": ["sh", "-c", "sleep 1000 &"],
+                "orphans": "kill",
                 "kill_grace": 0,
             }, r".*\n(.*\n)*.*: done, exit code 0\n$"
             for body in orphan, {"tasks": [orphan]}:
