@@ -25,6 +25,7 @@
 	"'state':'waiting'"
 #define JOB "'job':{'size':2}"
 #define DELAYED "'state':'delayed','delayed_until':'2027-01-15T08:02:00Z'"
+#define ENDED "'state':'done','ended':'2027-01-15T07:00:00Z'"
 #define SECRET "s3cr3t" /* no response may contain it */
 #define FAILURE(code) "'error':{'code':'" code "','message':'" SECRET "'}"
 #define ITEM(members) "'items':[{" members "}]"
@@ -485,7 +486,7 @@ START_TEST(list_that_may_lack_runs_is_incomplete)
 	json_t *list = parse_members(lists[_i].list);
 
 	for (int i = 0; i < lists[_i].count; i++)
-		add_value(ensure_array(list, "items"), parse_members(OWN));
+		add_value(ensure_array(list, "items"), parse_members(OWN "," ENDED));
 	serve_own_runs(create_request(""));
 	expect_members(pending.request, "'queue':'render','schedule':'refund','submitter':'anna (self-service)'");
 	expect_members(pending.request, "'since':'2026-12-16T08:00:00.000Z'");
@@ -493,6 +494,23 @@ START_TEST(list_that_may_lack_runs_is_incomplete)
 	expect_members(response, "'since':'2026-12-16T08:00:00.000Z'");
 	expect_members(response, lists[_i].members);
 	ck_assert_int_eq(json_array_size(json_object_get(response, "items")), lists[_i].count);
+}
+END_TEST
+
+START_TEST(unfinished_runs_are_all_listed)
+{
+	json_t *list = json_object();
+
+	for (int i = 0; i < 20; i++)
+		add_value(ensure_array(list, "items"), parse_members(OWN));
+	serve_own_runs(create_request(""));
+	answer_json("task.list", json_deep_copy(list));
+	expect_members(pending.request, "'queue':'render','schedule':'refund','submitter':'anna (self-service)'");
+	expect_members(pending.request, "'scope':'live','count':200");
+	add_value(ensure_array(list, "items"), parse_members(OWN));
+	answer_json("task.list", list);
+	expect_status(200, NULL);
+	ck_assert_int_eq(json_array_size(json_object_get(response, "items")), 21);
 }
 END_TEST
 
@@ -679,6 +697,7 @@ main(void)
 	tcase_add_loop_test(tcase, withdrawal_outlasts_its_client, 0, 2);
 	tcase_add_test(tcase, one_change_at_a_time);
 	tcase_add_loop_test(tcase, list_that_may_lack_runs_is_incomplete, 0, COUNT(lists));
+	tcase_add_test(tcase, unfinished_runs_are_all_listed);
 	tcase_add_loop_test(tcase, description_of_a_run, 0, COUNT(descriptions));
 	tcase_add_loop_test(tcase, only_a_retry_of_the_same_job_is_shown, 0, COUNT(retries));
 	tcase_add_test(tcase, cycle_of_retries_ends);
