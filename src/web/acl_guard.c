@@ -6,6 +6,7 @@
 
 #include "web/acl_guard.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <utlist.h>
@@ -15,7 +16,6 @@
 #include "io/thread_call.h"
 #include "io/timer.h"
 #include "web/settings.h"
-#include "zkq_private.h"
 
 #define INTERVAL_MS 60000
 /* zkq-web often starts before ZooKeeper. Until a server has answered, the interval doubles from this value. */
@@ -33,9 +33,9 @@ struct waiter {
 	void (*on_admitted)(struct exchange *exchange);
 };
 
-static char *hosts, *root;
 static struct thread_call *prober;
-static json_t *answers; /* of zkq_probe_acls(); belongs to the thread while it is probing */
+static json_t *answers; /* of client.probe_acls; NULL = failed; belongs to the thread while it is probing */
+static char probe_error[512]; /* likewise; why answers is NULL */
 static struct timer *timer;
 static int64_t interval_ms = FIRST_INTERVAL_MS;
 static bool is_probing, probes_again, has_probed;
@@ -150,16 +150,40 @@ add_new_offenders(void)
 static void
 run_probe(void *context)
 {
+	const struct zkq_options options = { .hosts = settings.zk,
+		.root = settings.root,
+		.config = settings.config,
+		.kerberos_service = "",
+		.auth = "",
+		.by = "zkq-web" };
+	struct zkq *handle;
+	char *text = NULL;
+
 	(void)context;
-	answers = zkq_probe_acls(hosts, root);
+	answers = NULL;
+	if (zkq_open(&options, &handle) == ZKQ_OK &&
+	    zkq_call_sync(handle, "client.probe_acls", NULL, 0, &text) == ZKQ_OK) {
+		json_auto_t *reply = parse_json(text, 0, NULL);
+
+		answers = json_incref(json_object_get(reply, "servers"));
+	} else {
+		snprintf(probe_error, sizeof probe_error, "%s", zkq_last_error());
+	}
+	zkq_free(text);
+	zkq_close(handle);
 }
 
 static void
 on_probed(void *context)
 {
 	(void)context;
-	forget_former_offenders();
-	add_new_offenders();
+	/* A failure in this process says nothing about the servers, so it must not end a refusal. */
+	if (answers) {
+		forget_former_offenders();
+		add_new_offenders();
+	} else {
+		log_warning("cannot test whether the ZooKeeper servers enforce ACLs: %s", probe_error);
+	}
 	if (json_object_size(answers) > 0)
 		interval_ms = INTERVAL_MS;
 	timer_set(timer, probes_again ? 0 : interval_ms);
@@ -193,16 +217,6 @@ on_probe_due(void *context)
 {
 	(void)context;
 	acl_guard_probe();
-}
-
-void
-acl_guard_configure(const struct zkq *handle)
-{
-	const char *own_hosts, *own_root;
-
-	zkq_get_ensemble(handle, &own_hosts, &own_root);
-	hosts = xstrdup(own_hosts);
-	root = xstrdup(own_root);
 }
 
 bool

@@ -7,8 +7,6 @@
 
 #include "web/exchange.h"
 
-/* Notes the servers and the root of a handle, which may be closed afterwards. */
-void acl_guard_configure(const struct zkq *handle);
 /* Starts to probe the servers, now and about once a minute. Returns false with errno if there is no thread for that. */
 bool acl_guard_start(void);
 /* Starts a probe at once, or after the one that is running. */

@@ -52,7 +52,7 @@ void session_pause(struct session *session, struct zkq_call *call, bool paused);
 
 /* Sets the function to call when a session in use has no valid access key left. Required before session_open(). */
 void sessions_on_revoked(void (*callback)(struct session *session));
-/* Passes find to zkq_reuse_acl_probe() for each session that is opened later. */
+/* Sets zkq_server_options.find_server_without_acls for each session that is opened later. */
 void sessions_reuse_acl_probe(const char *(*find)(void));
 /* Closes all sessions, which runs the callbacks of their calls. For the end of the program. */
 void sessions_close(void);

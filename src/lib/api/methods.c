@@ -17,6 +17,7 @@
 	X(admin_reset_store) \
 	X(admin_secure) \
 	X(client_defaults) \
+	X(client_probe_acls) \
 	X(cluster_doctor) \
 	X(cluster_history) \
 	X(cluster_overview) \

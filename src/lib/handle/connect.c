@@ -16,7 +16,6 @@
 #include "lib/handle/loop.h"
 #include "zk/acl_probe.h"
 #include "zk/four_letter.h"
-#include "zkq_private.h"
 
 /* A connection that takes longer than this is probably failing, so the servers are probed, for at most as long. */
 #define PROBE_MS 600
@@ -71,34 +70,6 @@ call_find_server_without_acls(struct zkq_call *call)
 
 	free(probe.server);
 	return server;
-}
-
-void
-zkq_reuse_acl_probe(struct zkq *handle, const char *(*find)(void))
-{
-	handle->find_server_without_acls = find;
-}
-
-void
-zkq_get_ensemble(const struct zkq *handle, const char **hosts, const char **root)
-{
-	*hosts = handle->hosts;
-	*root = handle->root;
-}
-
-static void
-add_acl_answer(void *answers, const char *address, const char *name, bool ignores_acls)
-{
-	put_string_or_null(answers, address, ignores_acls ? name : NULL);
-}
-
-json_t *
-zkq_probe_acls(const char *hosts, const char *root)
-{
-	json_t *answers = json_object();
-
-	acl_probe_each(hosts, root, add_acl_answer, answers);
-	return answers;
 }
 
 /* Records why no server answers. Returns true if every server refuses connections or does not exist. */

@@ -35,7 +35,7 @@ struct zkq {
 	int64_t avoid_store_ms;   /* until then, output is requested from its worker first */
 	int requested_timeout_ms; /* the session timeout to ask for */
 	void (*on_open_tree)(const char *root);
-	const char *(*find_server_without_acls)(void); /* see zkq_reuse_acl_probe(); NULL = probe each time */
+	const char *(*find_server_without_acls)(void); /* see zkq_server_options; NULL = probe each time */
 	/* by "QUEUE WORKER": the time until which its status 503 is final; may be NULL */
 	struct json_t *busy_workers;
 

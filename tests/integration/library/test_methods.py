@@ -47,6 +47,7 @@ class Api(unittest.TestCase):
             with Client(self, cluster, cluster.root) as call:
                 self.use_tasks(call)
                 call("client.defaults")
+                self.assertFalse(any(call("client.probe_acls")["servers"].values()))
                 call("identity.get")
                 self.use_schedules(call)
                 self.use_cluster(call)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * client.c: client.defaults, which spares the Python package from finding configuration files and access keys,
+ * client.probe_acls, with which zkq-web finds servers that ignore ACLs,
  * and identity.get, with which the holder of a personal token learns what only zkq-web knows about it.
  */
 #include "config.h"
@@ -8,6 +9,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
+#include "zk/acl_probe.h"
 
 static int
 get_defaults(struct zkq_call *call, const json_t *request)
@@ -31,6 +33,47 @@ const struct method method_client_defaults = {
 	.offline = true,
 	.local = true,
 	.timeout_ms = -1,
+};
+
+static void
+add_acl_answer(void *servers, const char *address, const char *name, bool ignores_acls)
+{
+	put_string_or_null(servers, address, ignores_acls ? name : NULL);
+}
+
+struct server_probe {
+	const struct zkq *handle;
+	json_t *servers;
+};
+
+static void
+run_probe(void *context)
+{
+	const struct server_probe *probe = context;
+
+	acl_probe_each(probe->handle->hosts, probe->handle->root, add_acl_answer, probe->servers);
+}
+
+static int
+probe_acls(struct zkq_call *call, const json_t *request)
+{
+	struct server_probe probe = { call->handle, json_object() };
+
+	(void)request;
+	if (!call->handle->remote)
+		call_blocking(call, run_probe, &probe);
+	put_value(call->reply, "servers", probe.servers);
+	return ZKQ_OK;
+}
+
+const struct method method_client_probe_acls = {
+	.name = "client.probe_acls",
+	.run = probe_acls,
+	.reads = true,
+	.offline = true,
+	.local = true,
+	.timeout_ms = -1,
+	.console = true,
 };
 
 static int
