@@ -139,10 +139,10 @@ class Grid(unittest.TestCase):
             self.wait_for_grid(page, Outcome="dfmd", fetch=".d.d", load=".f..", check="...d", report=".c.d")
             zkq(cluster, *page.text(".unsuccessful code").split()[1:])
 
-            retry = zkq(cluster, "retry", failed).strip()
+            retry = zkq(cluster, "retry", "--as-submitted", failed).strip()
             cluster.result(retry)
             bad.rename(hold)
-            zkq(cluster, "retry", retry)
+            zkq(cluster, "retry", "--as-submitted", retry)
             self.wait_for_grid(page, Outcome="drdd", fetch=".ddd", load=".r..", check="..dd", report=".wdd")
             hold.unlink()
             self.wait_for_grid(page, Outcome="dddd", fetch=".ddd", load=".d..", check="..dd", report=".ddd")
