@@ -3,6 +3,7 @@
 import datetime
 import json
 import pathlib
+import re
 import unittest
 
 from console.pages import open_console
@@ -21,6 +22,17 @@ GATEWAY = """{
 }"""
 FOREIGN_REPLIES = (502, '{"message":"bad gateway"}'), (200, '{"items":[{}]}'), (403, '{"error":"denied"}'), (200, "<p>")
 WAIT_FOR_REDRAW = "return importModule('page.js').then(({ page }) => page.redraw())"
+
+RECORD_CLICKS = """window.clickTimes = [];
+    addEventListener('click', event => clickTimes.push((performance.timeOrigin + event.timeStamp) / 1000));"""
+RECORD_USAGE = """const original = fetch;
+    window.usageStarts = [];
+    window.fetch = (url, options) => {
+        if (String(url).endsWith('cluster.usage')) usageStarts.push(Date.parse(JSON.parse(options.body).since));
+        return original(url, options);
+    };"""
+FIND_CUT_NAMES = """return [...document.querySelectorAll('tbody td:first-child, tbody td:first-child a')]
+    .filter(each => each.scrollWidth > each.clientWidth || each.textContent.includes('…')).map(each => each.textContent)"""
 
 
 def days_ago(count):
@@ -57,7 +69,12 @@ class Claims(unittest.TestCase):
         for _ in range(3):
             page.run(WAIT_FOR_REDRAW)
             self.assertEqual(page.rows(".manual")[0][0].split()[-1], chosen)
+        page.run(RECORD_CLICKS)
         page.click_at(*point)
+        # The time is given, so that a busy machine cannot turn the repeated click into a deliberate one.
+        first = page.run("return clickTimes[0]")
+        page.click_at(*point, timestamp=first + 0.6)
+        self.assertEqual(page.run("return clickTimes.length"), 1)
         take_outcome(page, "Resume flaky: done.", "in queue " + chosen)
         self.assertEqual([each["queue"] for each in items(cluster, "cron", "list") if not each["paused"]], [chosen])
 
@@ -122,6 +139,77 @@ class Claims(unittest.TestCase):
         page.visit("/job/" + job, "Download all")
         page.click('[download="parts.tar"]')
         take_outcome(page, "Download: failed.", "r.txt")
+
+    def test_figures(self):
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            self.check_problem_link(cluster, page)
+            self.check_usage_refresh(page)
+            self.check_slots(cluster, page)
+            self.check_dates_of_runs(cluster, page)
+            self.check_counts(cluster, page)
+            self.check_names(cluster, page)
+
+    def check_problem_link(self, cluster, page):
+        """Without an error in its address, Failures opens the newest one."""
+        for name, error in ("a", "disk full"), ("b", "disk full"), ("c", "no route"):
+            submit_and_wait(cluster, "--name=" + name, "--shell", "echo %s >&2; exit 1" % error)
+        page.visit("/", "disk full", "no route")
+        page.click("main table a[href^='/failures']")
+        page.wait_for_text("disk full", selector=".failures blockquote")
+
+    def check_usage_refresh(self, page):
+        page.run(RECORD_USAGE)
+        page.visit("/usage?since=24h", "Download CSV")
+        count = page.run("return usageStarts.length")
+        page.driver.find_element("xpath", "//button[.='refresh']").click()
+        page.wait(lambda: page.run("return usageStarts.length") > count, "the search is repeated")
+        self.assertGreater(*page.run("return [usageStarts.at(-1), usageStarts[0]]"))
+
+    def check_slots(self, cluster, page):
+        (large,) = cluster.submit("--cpus=4", "sleep", "1000")
+        page.visit("/task/" + large, "Running")
+        # The worker prefetches the first of these.
+        waiting = [cluster.submit("--cpus=4", "true")[0] for _ in range(3)]
+        page.visit("/task/" + waiting[-1], "4 of 4")
+        self.assertEqual(page.rows(".refusals")[0][-1], "4 of 4")
+        zkq(cluster, "cancel", *waiting, large)
+
+    def check_dates_of_runs(self, cluster, page):
+        """A run that waits has not started, and a day in another year has its year."""
+        zkq(cluster, "cron", "set", "-Q", "sales", "refund", "--at=never", "true")
+        zkq(cluster, "queue", "pause", "sales")
+        run = zkq(cluster, "cron", "run", "-Q", "sales", "refund").strip()
+        zkq(cluster, "cancel", run)
+        page.visit("/schedules?name=refund&queue=sales", "Definition")
+        page.wait_for_text("ancelled", selector=".stored-runs")
+        self.assertNotRegex(page.rows(".stored-runs")[0][2], r"\d")
+        self.assertIn("2019", page.run("return importModule('format.js').then(({ when }) => when('2019-06-15'))"))
+
+    def check_counts(self, cluster, page):
+        zkq(cluster, "cron", "set", "etl", "--at=0 3 * * *", "--tz=UTC", "true")
+        zkq(cluster, "cron", "run", "--wait", "--date=%s..%s" % (days_ago(9), days_ago(7)), "etl")
+        page.visit("/schedules", "etl")
+        page.wait(lambda: re.search(r"\b3 runs in the last 24 hours", page.text("main")), "the backfill is counted")
+
+        (job,) = cluster.submit("--name=many", "--hold", "--array=1-200", "true")
+        page.visit("/jobs?job=" + job, "1 to 100 of")
+        self.assertRegex(page.text("main"), "1 to 100 of (200|at least 100)")
+        zkq(cluster, "cancel", job)
+
+    def check_names(self, cluster, page):
+        """Names that differ only at their ends can be told apart, and "Previous" undoes "Next"."""
+        names = ["nightly-export-of-customer-orders-%02d" % number for number in range(55)]
+        schedules = {name: {"at": "0 3 29 2 *", "command": "true"} for name in names}
+        pathlib.Path(cluster.folder, "many.yaml").write_text(json.dumps({"schedules": schedules}), "ascii")
+        zkq(cluster, "cron", "apply", "many.yaml")
+        submit_and_wait(cluster, "--name=" + names[0], "true")
+        page.resize(1280, 800)
+        for path in "/jobs", "/schedules":
+            page.visit(path, names[0])
+            self.assertEqual(page.run(FIND_CUT_NAMES), [], path)
+        for link, rows in ("Next", "51 to 57 of"), ("Previous", "1 to 50 of"):
+            page.driver.find_element("partial link text", link).click()
+            page.wait_for_text(rows)
 
     def test_dates(self):
         with open_console(start, "--allow-actions") as (cluster, _, page):

@@ -226,14 +226,14 @@ class Browser:
         left, top, right, bottom = self.box(element)
         return (left + right) / 2, (top + bottom) / 2
 
-    def mouse(self, event, x, y):
+    def mouse(self, event, x, y, **more):
         """Sends mouseMoved, mousePressed or mouseReleased to whatever is at a point of the window."""
         button = {} if event == "mouseMoved" else {"button": "left", "clickCount": 1}
-        self.devtools("Input.dispatchMouseEvent", type=event, x=x, y=y, **button)
+        self.devtools("Input.dispatchMouseEvent", type=event, x=x, y=y, **button, **more)
 
-    def click_at(self, x, y):
+    def click_at(self, x, y, **more):
         for event in "mouseMoved", "mousePressed", "mouseReleased":
-            self.mouse(event, x, y)
+            self.mouse(event, x, y, **more)
 
     def run(self, script, *arguments):
         """Runs the body of a JavaScript function. If it returns a promise, waits for its value."""
