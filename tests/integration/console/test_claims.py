@@ -28,8 +28,9 @@ RECORD_CLICKS = """window.clickTimes = [];
 RECORD_USAGE = """const original = fetch;
     window.usageStarts = [];
     window.fetch = (url, options) => {
-        if (String(url).endsWith('cluster.usage')) usageStarts.push(Date.parse(JSON.parse(options.body).since));
-        return original(url, options);
+        if (!String(url).endsWith('cluster.usage')) return original(url, options);
+        usageStarts.push(Date.parse(JSON.parse(options.body).since));
+        return window.isDown ? Promise.resolve(new Response('', { status: 502 })) : original(url, options);
     };"""
 FIND_CUT_NAMES = """return [...document.querySelectorAll('tbody td:first-child, tbody td:first-child a')]
     .filter(each => each.scrollWidth > each.clientWidth || each.textContent.includes('…')).map(each => each.textContent)"""
@@ -164,6 +165,12 @@ class Claims(unittest.TestCase):
         page.driver.find_element("xpath", "//button[.='refresh']").click()
         page.wait(lambda: page.run("return usageStarts.length") > count, "the search is repeated")
         self.assertGreater(*page.run("return [usageStarts.at(-1), usageStarts[0]]"))
+
+        page.run("window.isDown = true")
+        page.driver.find_element("xpath", "//button[.='refresh']").click()
+        page.wait_for_text("HTTP status 502")
+        page.run("window.isDown = false")
+        page.wait_for_text("Download CSV")
 
     def check_slots(self, cluster, page):
         (large,) = cluster.submit("--cpus=4", "sleep", "1000")
