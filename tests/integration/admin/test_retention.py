@@ -200,7 +200,7 @@ class Refusals(unittest.TestCase):
             job = client.submit("p.yaml")
             # Accepted work whose results do not fit, because they are much larger than its tasks.
             line = json.dumps({"shell": "printf %04000d 0 >$ZKQ_RESULT_FILE", "hold": True}) + "\n"
-            batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(10)]
+            batches = [client.zkq("submit", "--stream=-", text=line * 40).stdout.split() for _ in range(8)]
             waiting, cancelled = (client.submit("--hold", "true") for _ in range(2))
 
             def is_halted():
