@@ -180,10 +180,8 @@ class BeforeAndAfter(unittest.TestCase):
 
     @stories.slow
     def test_displaced_results(self):
-        # Results may always use a tenth of the memory. These exceed that, because they contain their definitions.
+        # Results may always use a tenth of the memory, so those of each queue must exceed that. The leader estimates
+        # their size from a few samples, which could miss large single tasks, but it samples each job separately.
         for queue in "default", "gpu":
-            large = self.cluster.submit_many([{"shell": "#" * 20000}] * 12, "--hold", "--queue=" + queue)
-            self.zkq("cancel", *large)
-            self.zkq("wait", *large, code=None)
-            self.zkq("dismiss", *large, code=None)
+            self.zkq("run", "--queue=" + queue, "--array=1-32", "--shell", "printf %4000s x >$ZKQ_RESULT_FILE")
         self.compare(self.displace)
