@@ -106,6 +106,8 @@ struct task_spec {
 	const char *person;     /* see task_find_person(); it is encoded as a part of the lineage */
 	int64_t accepted_ms;    /* see struct rec_task; it is a part of the lineage too */
 	const char *lineage;    /* a JSON object with what retries need (PROTOCOL.md); NULL = none */
+	bool is_listed;         /* from the lineage: the task is a stage in a list, and has no label */
+	bool has_only_scripts;  /* from the lineage: all its files are scripts, which the user has not named */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
 	const char *removed_workers;

@@ -12,7 +12,8 @@
 #include "core/util/arena.h"
 
 #define LEFT_NAMES_MAX 5
-#define LEFT_NAME_SIZE 128 /* a longer name is truncated */
+#define LEFT_NAME_SIZE 128  /* a longer name is truncated */
+#define LEFT_UNSEARCHED "." /* the only name if the scratch directory could not be searched */
 
 /* A part of a result. The strings are borrowed UTF-8. */
 struct left_files {

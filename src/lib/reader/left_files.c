@@ -38,6 +38,9 @@ format_subject(struct arena *arena, const struct left_files *left)
 static const char *
 format_files(struct arena *arena, const struct left_files *left)
 {
+	if (left->names[0] && strcmp(left->names[0], LEFT_UNSEARCHED) == 0)
+		return arena_printf(arena, "%s may have left files, but its scratch directory could not be searched",
+		    format_subject(arena, left));
 	const char *text = arena_printf(arena, "%s left %s in its scratch directory, and did not return %s",
 	    format_subject(arena, left), problem_count_text(arena, left->count, "file"),
 	    left->count == 1 ? "it" : "them");

@@ -429,10 +429,16 @@ def test_left_files(client, tmp_path):
     script.write_text("#!/bin/sh\necho rows >dump\n")
     script.chmod(0o755)
     stage = {"label": "a", "command": "echo rows >dump", "shell": True}
-    for task in client.submit([script]), client.graph([stage]):
-        with pytest.warns(UserWarning, match="left 1 file .*: dump\n.*to fetch them: zkq run") as caught:
+    other = tmp_path / "clean.sh"
+    other.write_text("#!/bin/sh\n")
+    other.chmod(0o755)
+    scripts = [{"command": [other]}, {"command": [script]}]
+    for task in client.submit([script]), client.graph([stage]), client.graph(scripts):
+        with pytest.warns(UserWarning, match="left 1 file .*: dump\n") as caught:
             assert task.wait().wait().ok
         assert len(caught) == 1 and task.left_files["names"] == ["dump"]
+        # Whether the worker keeps the files depends on the free space of this machine.
+        assert str(caught[0].message).endswith("\n".join(task.left_files["message"]))
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         assert not client.submit([script], exclude="dump").wait(check=True).left_files

@@ -29,6 +29,22 @@ def kept_directories(state):
     return glob.glob(state + "/scratch/left/*")
 
 
+def mount_state(cluster, add_cleanup, options):
+    """Gives the worker w1, which has not started yet, a file system of its own."""
+    state = cluster.folder + "/state-w1"
+    conditions.use_private_mounts()
+    os.makedirs(state, exist_ok=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", options + ",mode=711", "none", state], check=True)
+    add_cleanup(subprocess.run, ["umount", "--lazy", state], check=True)
+
+
+def ensure_room(cluster, add_cleanup):
+    """A worker keeps nothing while less than a fifth of its disk is free, and other tests use that disk too."""
+    disk = os.statvfs(cluster.folder)
+    if disk.f_bavail < disk.f_blocks / 4 or disk.f_favail < disk.f_files / 4:
+        mount_state(cluster, add_cleanup, "size=256m")
+
+
 class Case(unittest.TestCase):
     def use(self, cluster):
         self.client = Client(cluster, self.id())
@@ -68,6 +84,7 @@ class LeftFiles(Case):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster())
+        ensure_room(cls.cluster, cls.addClassCleanup)
         cls.cluster.dispatcher("d1")
         secretfile.write(cls.cluster.folder + "/token", "Zq7x-Kp2-Wm9v")
         cls.worker = cls.cluster.worker("w1", 2, extra=["--secrets=TOKEN=%s/token" % cls.cluster.folder])
@@ -129,6 +146,64 @@ class LeftFiles(Case):
         self.assertIsNone(self.left(self.pipeline({"a": {"shell": "echo x >f"}}, send="data")))
         self.assertIsNone(self.left(self.pipeline({"a": {"shell": "echo x >f; exit 9", "skip-on": 9}})))
         self.assertNotIn(WARNING, self.zkq("run", self.script("echo x >f; false"), code=1).stderr)
+
+    def test_several_scripts(self):
+        """The lines of a job share one archive, and a task leaves neither its own script nor that of another."""
+        scripts = [self.script(DUMP), self.script("true", "clean.sh"), self.script("true", "etl/clean.sh")]
+        self.client.write("data", "1")
+        self.client.write("lines", "".join(json.dumps({"argv": [name]}) + "\n" for name in scripts[::-1] * 2))
+        self.zkq("cron", "set", "lines", *conditions.daily(1), "--file=lines")
+        self.addCleanup(self.zkq, "cron", "remove", "lines")
+        for left in (
+            self.left("--file=lines"),
+            self.left("--file=lines", "--here"),
+            self.show(self.zkq("cron", "run", "--wait", "lines").stdout.split()[0]).get("left_files"),
+        ):
+            self.assertEqual((left["members"], left["names"]), (2, ["dumps/shop"]))
+            self.assertEqual(os.listdir(left["directory"]), ["dumps"])
+        stages = {"s%d" % index: {"command": name} for index, name in enumerate(scripts)}
+        self.assertEqual(self.left(self.pipeline(stages))["names"], ["dumps/shop"])
+        for option in "--send=data", "--share=data", "--exclude=dumps":
+            with self.subTest(option):
+                self.assertIsNone(self.left("--file=lines", option))
+        self.zkq("cron", "set", "lines", "--send=data")
+        self.assertNotIn(WARNING, self.zkq("cron", "run", "--wait", "lines").stderr)
+
+    def test_stage_without_a_label(self):
+        stage = {"shell": 'test -z "$(ls -A)" && echo x >out'}
+        for stages in [stage], [{**stage, "after": []}, {"shell": "true", "after": []}], [{**stage, "array": "1-2"}]:
+            with self.subTest(stages):
+                self.assertEqual(self.left(self.pipeline(stages))["names"], ["out"])
+        home = self.worker.work_dir + "\n"
+        self.assertEqual(self.zkq("run", self.pipeline([{"command": "pwd", "chdir": "~"}])).stdout, home)
+
+        # The lines of a file are no stages, and must stay in their directory when they are exported as a list.
+        self.client.write("lines", '{"argv": ["pwd"]}\n{"argv": ["pwd", "-P"]}\n')
+        self.zkq("cron", "set", "plain", *conditions.daily(1), "--file=lines")
+        self.addCleanup(self.zkq, "cron", "remove", "plain")
+        self.assertEqual(self.zkq("cron", "run", "--follow", "plain").stdout.count(home), 2)
+        self.client.write("all.yaml", self.zkq("cron", "export", "plain").stdout)
+        self.zkq("cron", "remove", "plain")
+        self.zkq("cron", "apply", "all.yaml")
+        self.assertEqual(self.zkq("cron", "run", "--follow", "plain").stdout.count(home), 2)
+
+    def test_failed_search(self):
+        """The helper that has unpacked the script also searches, unless it has been idle for too long."""
+        job = self.script(
+            """echo x >out; chmod 777 .
+            for pid in $(cat /proc/$PPID/task/*/children); do
+                if grep -qae --transfer /proc/$pid/cmdline; then prlimit --pid $pid --fsize=0 || true; fi
+            done"""
+        )
+
+        def run():
+            done = self.zkq("submit", "-q", "--wait", job)
+            return done if "could not be searched" in done.stderr else None
+
+        done = self.cluster.wait(run, 20, "a search fails")
+        self.assertEqual(os.stat(self.show(done.stdout.strip())["left_files"]["directory"]).st_mode & 0o777, 0o700)
+        self.paste(done.stderr, "to fetch them")
+        self.assertEqual(self.client.read("out"), "x\n")
 
     def test_every_waiting_command_has_the_message(self):
         job = self.script(DUMP + "; echo x >junk.o")
@@ -273,15 +348,12 @@ class Problems(Case):
 
 class Keeping(Case):
     def start(self, mount_options=None):
-        if mount_options:
-            conditions.require_mounts()
-            conditions.use_private_mounts()
         self.cluster = self.enterContext(Cluster())
         self.state = self.cluster.folder + "/state-w1"
         if mount_options:
-            os.mkdir(self.state)
-            subprocess.run(["mount", "-t", "tmpfs", "-o", mount_options + ",mode=700", "none", self.state], check=True)
-            self.addCleanup(subprocess.run, ["umount", "--lazy", self.state], check=True)
+            mount_state(self.cluster, self.addCleanup, mount_options)
+        else:
+            ensure_room(self.cluster, self.addCleanup)
         self.cluster.dispatcher("d1")
         self.worker = self.cluster.worker("w1", 4)
         self.cluster.ready(1)
@@ -361,15 +433,16 @@ class Keeping(Case):
     def test_only_the_user_of_the_queue_can_read_them(self):
         conditions.require_other_users(ANNA)
         conditions.require_mounts()
-        with Machine() as cluster:
-            cluster.zkq("admin", "init")
-            cluster.dispatcher("d1")
-            cluster.zkq("queue", "create", "studio")
-            cluster.worker("w1", queues="default,studio")
-            cluster.ready(1)
-            self.use(cluster)
-            left = self.left("-Q", "studio", self.script(DUMP + "; chmod 777 ."))
-            self.zkq("run", "-Q", "studio", "--", "ls", os.path.dirname(left["directory"]), code=2)
-            self.zkq("run", "--", "cat", left["directory"] + "/dumps/shop", code=1)
-            self.paste(left["message"][1], "to fetch them")
-            self.assertEqual(self.client.read("dumps/shop"), "rows\n")
+        cluster = self.enterContext(Machine())
+        ensure_room(cluster, self.addCleanup)
+        cluster.zkq("admin", "init")
+        cluster.dispatcher("d1")
+        cluster.zkq("queue", "create", "studio")
+        cluster.worker("w1", queues="default,studio")
+        cluster.ready(1)
+        self.use(cluster)
+        left = self.left("-Q", "studio", self.script(DUMP + "; chmod 777 ."))
+        self.zkq("run", "-Q", "studio", "--", "ls", os.path.dirname(left["directory"]), code=2)
+        self.zkq("run", "--", "cat", left["directory"] + "/dumps/shop", code=1)
+        self.paste(left["message"][1], "to fetch them")
+        self.assertEqual(self.client.read("dumps/shop"), "rows\n")

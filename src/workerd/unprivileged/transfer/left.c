@@ -23,6 +23,7 @@
 struct search {
 	const char *top;
 	char *script;
+	const struct manifest *given;
 	json_t *excluded;
 	dev_t device;
 	bool removes; /* the ignored entries */
@@ -57,6 +58,14 @@ remove_entry(const struct search *search, int parent, const char *name, const ch
 	free(absolute);
 }
 
+static bool
+is_sent_script(const struct search *search, const char *path)
+{
+	const struct manifest_entry *entry = manifest_find(search->given, path);
+
+	return strcmp(path, search->script) == 0 || (entry && entry->type != ENTRY_DIRECTORY);
+}
+
 static void search_entry(struct search *search, int parent, const char *name, const char *path, int depth);
 
 /* Returns false if the directory cannot be read. */
@@ -72,7 +81,7 @@ search_directory(struct search *search, int parent, const char *name, const char
 			continue;
 		char *child_path = xasprintf("%s%s%s", path, path[0] ? "/" : "", child->d_name);
 		const bool is_ignored =
-		    strcmp(child_path, search->script) == 0 || path_is_excluded(search->excluded, child_path);
+		    is_sent_script(search, child_path) || path_is_excluded(search->excluded, child_path);
 
 		if (is_ignored && search->removes)
 			remove_entry(search, dirfd(directory), child->d_name, child_path);
@@ -91,7 +100,7 @@ search_entry(struct search *search, int parent, const char *name, const char *pa
 
 	if (fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
 		if (errno != ENOENT)
-			add_name(search->report, path[0] ? path : ".");
+			add_name(search->report, path[0] ? path : LEFT_UNSEARCHED);
 		return;
 	}
 	if (depth == 0)
@@ -105,13 +114,14 @@ search_entry(struct search *search, int parent, const char *name, const char *pa
 	if ((file.st_mode & (S_IRUSR | S_IXUSR)) != (S_IRUSR | S_IXUSR))
 		(void)!fchmodat(parent, name, (file.st_mode & ALLPERMS) | S_IRUSR | S_IXUSR, 0);
 	if (!search_directory(search, parent, name, path, depth))
-		add_name(search->report, path[0] ? path : ".");
+		add_name(search->report, path[0] ? path : LEFT_UNSEARCHED);
 }
 
 void
-left_find(const char *directory, const char *script, char *const *excluded, struct left_report *report)
+left_find(const char *directory, const char *script, const struct manifest *given, char *const *excluded,
+    struct left_report *report)
 {
-	struct search search = { .top = directory, .script = path_normalize(script), .report = report };
+	struct search search = { .top = directory, .script = path_normalize(script), .given = given, .report = report };
 
 	if (*excluded)
 		search.excluded = json_array();

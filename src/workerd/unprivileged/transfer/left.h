@@ -8,7 +8,9 @@
 
 /*
  * Counts the regular files below directory that are not empty, in a report that is zeroed. A directory that cannot be
- * searched counts as a file. The path script, which may be "", and whatever the NULL-terminated patterns exclude are
- * ignored. If there are files, this removes the ignored ones, so that only the others are kept. Blocks on the disk.
+ * searched counts as a file. The path script, which may be "", the files in given, which is sorted and may be empty,
+ * and whatever the NULL-terminated patterns exclude are ignored. If there are files, this removes the ignored ones, so
+ * that only the others are kept. Blocks on the disk.
  */
-void left_find(const char *directory, const char *script, char *const *excluded, struct left_report *report);
+void left_find(const char *directory, const char *script, const struct manifest *given, char *const *excluded,
+    struct left_report *report);

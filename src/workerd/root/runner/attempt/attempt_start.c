@@ -79,7 +79,7 @@ set_confinement(struct attempt *attempt, const struct user *user)
 static bool
 compares_files(const struct task_spec *spec)
 {
-	if (spec->share)
+	if (spec->share || spec->has_only_scripts)
 		return true;
 	return spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive);
 }

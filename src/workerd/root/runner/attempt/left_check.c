@@ -16,19 +16,20 @@
 #include "workerd/root/runner/attempt/task_io.h"
 
 static bool
-is_lone_script(const struct attempt *attempt)
+names_no_files(const struct attempt *attempt)
 {
 	const struct task_spec *spec = &attempt->spec;
+	const bool is_lone_script = spec->script && attempt->directory->has_single_file;
 
-	return spec->script && attempt->directory->has_single_file && !spec->returns && !spec->receive &&
-	    !spec->share && !spec->send_each && !spec->restart && !spec->hook_of;
+	return (is_lone_script || spec->has_only_scripts) && !spec->returns && !spec->receive && !spec->share &&
+	    !spec->send_each && !spec->restart && !spec->hook_of;
 }
 
 bool
 left_check_applies(const struct attempt *attempt)
 {
 	return attempt->outcome.state == STATE_DONE && attempt->directory &&
-	    (task_starts_empty(&attempt->spec) || is_lone_script(attempt));
+	    (task_starts_empty(&attempt->spec) || names_no_files(attempt));
 }
 
 const char *
@@ -73,29 +74,35 @@ copy_name(struct attempt *attempt, const char *name)
 void
 left_check_take_report(struct attempt *attempt, const struct transfer_report *report)
 {
+	/* Its size is unknown, so only the limit on the free space applies to it. */
+	static const struct left_report unsearched = { .count = 1, .names = { LEFT_UNSEARCHED }, .inodes = 1 };
+	const struct left_report *found = &report->left;
 	const struct task_spec *spec = &attempt->spec;
 	struct scratch_directory *directory = attempt->directory;
 
 	if (!left_check_applies(attempt))
 		return;
-	if (report->files.status != MANIFEST_OK)
+	if (report->files.status != MANIFEST_OK) {
 		log_warning("task %s: cannot search for the files that it has left: %s", attempt->id,
 		    report->files.message);
-	if (report->left.count == 0)
+		found = &unsearched;
+	}
+	if (found->count == 0)
 		return;
 	struct left_files *left = arena_alloc(&attempt->arena, sizeof *left);
 
-	*left = (struct left_files){ .count = report->left.count, .is_script = spec->script, .has_cwd = spec->cwd };
-	for (int i = 0; i < LEFT_NAMES_MAX && report->left.names[i][0]; i++)
-		left->names[i] = copy_name(attempt, report->left.names[i]);
+	*left = (struct left_files){
+		.count = found->count, .is_script = spec->script || spec->has_only_scripts, .has_cwd = spec->cwd
+	};
+	for (int i = 0; i < LEFT_NAMES_MAX && found->names[i][0]; i++)
+		left->names[i] = copy_name(attempt, found->names[i]);
 	if (task_is_stage(spec))
 		left->stage = arena_string(&attempt->arena, spec->label ? spec->label : "");
 	attempt->outcome.left_files = left;
 	directory->is_restored = false;
 	directory->left = arena_alloc(&directory->arena, sizeof *directory->left);
-	*directory->left = (struct left_directory){
-		.group = hash_group(attempt), .bytes = report->left.bytes, .inodes = report->left.inodes
-	};
+	*directory->left =
+	    (struct left_directory){ .group = hash_group(attempt), .bytes = found->bytes, .inodes = found->inodes };
 }
 
 void

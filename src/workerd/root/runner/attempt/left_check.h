@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * left_check.h: makes sure that no file is discarded in silence if the user has named no files. That is the case for a
- * stage without files or a working directory, and for a script that is sent alone.
+ * stage without files or a working directory, and for a task that is sent nothing but scripts.
  *
- * After a success, a transfer searches the scratch directory (unprivileged/transfer/left.h). If it finds files, the
- * attempt's I/O thread keeps the directory (left_directories.h), and the outcome records its place.
+ * After a success, a transfer searches the scratch directory (unprivileged/transfer/left.h). If it finds files or
+ * fails, the attempt's I/O thread keeps the directory (left_directories.h), and the outcome records its place.
  */
 #pragma once
 

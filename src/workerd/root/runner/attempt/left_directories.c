@@ -163,6 +163,8 @@ left_directories_keep(struct scratch_directory *directory)
 
 	if (!kept.trimmer || !has_room(entry.usage))
 		return;
+	/* The search does the same, unless it has failed. A task cannot replace this entry of scratch/. */
+	(void)!fchmodat(directory->scratch_fd, directory->name, S_IRWXU, 0);
 	random_word(entry.name, LEFT_NAME_LEN);
 	strcpy(entry.queue, directory->queue);
 	if (!move_directory(directory, &entry)) {
