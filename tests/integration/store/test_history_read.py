@@ -89,6 +89,8 @@ def comparable(value):
     if not isinstance(value, dict):
         return value
     omitted = {"time", "from_history", "paths"} | ({"task"} if "state" in value else set())
+    # Like "task", this member of a job's reply comes from the definition, which the history does not keep.
+    omitted |= {"shell"} if "stages" in value else set()
     return {key: comparable(member) for key, member in value.items() if key not in omitted}
 
 

@@ -24,7 +24,7 @@ class Record(unittest.TestCase):
             records = historyfiles.lines(cluster.objects)
             self.assertEqual(len(records), len(tasks))
             lineages = [cluster.result(one["id"]).get("task", {}).get("lineage") for one in records]
-            self.assertIn({"kept": long}, lineages, "unlike libzkq, the inbox does not drop it")
+            self.assertIn({"kept": long, "defaults": 2}, lineages, "unlike libzkq, the inbox does not drop it")
             self.assertEqual([key for one in records for key in one if len(json.dumps(one[key])) > 4096], [])
 
     @stories.slow
