@@ -42,4 +42,4 @@ void describe_apply_old_defaults(json_t *record);
  * Sets "cwd" in the stored task of an array or a line of a job if it runs in the worker's default directory, because
  * as a stage in a file it would start in an empty one.
  */
-void describe_imply_directory(json_t *task);
+void describe_imply_directory(json_t *task, const json_t *job);
