@@ -1912,13 +1912,18 @@ Job(
     {"state": "failed", "exit": 7},
 )
 Job(
+    "a left-over child is awaited",
+    {"argv": ["sh", "-c", "(sleep 0.3; echo late) & echo early"]},
+    {"state": "done", "tail": "early\nlate\n"},
+)
+Job(
     "a left-over child writes on",
-    {"argv": ["sh", "-c", "(sleep 30; echo late) & echo early"]},
+    {"argv": ["sh", "-c", "(sleep 30; echo late) & echo early"], "orphans": "kill"},
     {"state": "done", "tail": "early\n"},
 )
 Job(
     "a left-over child in a session of its own",
-    {"argv": ["sh", "-c", "setsid sleep 60 > /dev/null 2>&1 & echo x"]},
+    {"argv": ["sh", "-c", "setsid sleep 60 > /dev/null 2>&1 & echo x"], "orphans": "kill"},
     {"state": "done"},
 )
 Job("never reads its input", {"argv": ["sleep", "0.2"], "stdin": "x" * 60000}, {"state": "done"})

@@ -160,7 +160,7 @@ class LeftFiles(Case):
             self.show(self.zkq("cron", "run", "--wait", "lines").stdout.split()[0]).get("left_files"),
         ):
             self.assertEqual((left["members"], left["names"]), (2, ["dumps/shop"]))
-            self.assertEqual(os.listdir(left["directory"]), ["dumps"])
+            self.assertEqual([name for _, _, names in os.walk(left["directory"]) for name in names], ["shop"])
         stages = {"s%d" % index: {"command": name} for index, name in enumerate(scripts)}
         self.assertEqual(self.left(self.pipeline(stages))["names"], ["dumps/shop"])
         for option in "--send=data", "--share=data", "--exclude=dumps":
@@ -182,7 +182,7 @@ class LeftFiles(Case):
         self.zkq("cron", "set", "plain", *conditions.daily(1), "--file=lines")
         self.addCleanup(self.zkq, "cron", "remove", "plain")
         self.assertEqual(self.zkq("cron", "run", "--follow", "plain").stdout.count(home), 2)
-        self.client.write("all.yaml", self.zkq("cron", "export", "plain").stdout)
+        self.client.write("all.yaml", self.zkq("cron", "export").stdout)
         self.zkq("cron", "remove", "plain")
         self.zkq("cron", "apply", "all.yaml")
         self.assertEqual(self.zkq("cron", "run", "--follow", "plain").stdout.count(home), 2)
