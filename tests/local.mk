@@ -24,6 +24,12 @@ SHORT_TESTS = %D%/cli/commands $(UNIT_TESTS) $(LIBRARY_TESTS)
 TESTS += %D%/run-selftest
 EXTRA_DIST += \
 	%D%/README \
+	%D%/environments/airflow.txt \
+	%D%/environments/dask.txt \
+	%D%/environments/install \
+	%D%/environments/libraries.txt \
+	%D%/environments/snakemake-8.txt \
+	%D%/environments/snakemake-9.txt \
 	%D%/lsan.supp \
 	%D%/run \
 	%D%/run-selftest \

@@ -275,6 +275,8 @@ EXTRA_DIST += \
 	%D%/worker/test_orphans.py \
 	%D%/worker/test_users.py \
 	%D%/workflows/__init__.py \
-	%D%/workflows/test_dask_airflow.py \
+	%D%/workflows/test_airflow.py \
+	%D%/workflows/test_dask.py \
 	%D%/workflows/test_executor.py \
-	%D%/workflows/test_snakemake.py
+	%D%/workflows/test_snakemake.py \
+	%D%/workflows/tools.py

@@ -113,10 +113,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-usage.1", "$ zkq usage"): "needs a month of work; tasks/test_usage.py checks the table",
     ("zkq-users.7", ""): "needs systemd and nginx; install/test_packages.py and http_api/test_proxies.py follow it",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
-    (
-        "zkq-workflows.7",
-        "",
-    ): "needs the workflow tools; workflows/test_snakemake.py and workflows/test_dask_airflow.py run these examples",
+    ("zkq-workflows.7", ""): "needs the workflow tools; the tests in workflows/ run these examples",
     ("zkq.conf.5", "setting = value"): NOTATION,
 }
 

@@ -1,90 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq-workflows(7) with the real Snakemake. test_dask_airflow.py covers Dask and Airflow."""
-import json
+"""zkq-workflows(7) with the real Snakemake: that of ZKQ_TEST_TOOLS, or else Debian's."""
 import os
 import shutil
 import signal
 import subprocess
 import unittest
 
-from harness import SOURCE, manpages, stories
+from harness import SOURCE, stories
 from harness.proxy import Forwarder
-from harness.stories import Cluster, Daemon, Ledger
+from workflows import tools
+from workflows.tools import SECONDS, example
 
 TOOLS = SOURCE + "/etc/workflows"
-# A loaded machine needs several seconds to start Snakemake, Dask or Airflow.
-SECONDS = 180
-
-
-def example(first_words, page="zkq-workflows.7.md"):
-    """Returns the example of a manual page that starts with these words."""
-    found, _ = manpages.samples_of(SOURCE + "/man/" + page)
-    (text,) = (sample.text for sample in found if sample.text.startswith(first_words))
-    return text + "\n"
-
-
-class Workflow(unittest.TestCase):
-    """A cluster with one worker of four slots, and a project directory from which a tool is run."""
-
-    own_server = False
-
-    def setUp(self):
-        self.cluster = self.enterContext(Cluster(own_server=self.own_server))
-        self.dispatcher = self.cluster.dispatcher("d1")
-        self.worker = self.cluster.worker("w1", 4, extra=["--resource=mem(16G)"])
-        self.cluster.ready(1)
-        self.directory = self.cluster.folder + "/my project"
-        os.mkdir(self.directory)
-        self.environment = dict(self.cluster.environment)
-
-    def write(self, name, text):
-        with open(os.path.join(self.directory, name), "w", encoding="utf-8") as file:
-            file.write(text)
-
-    def read(self, name):
-        with open(os.path.join(self.directory, name), encoding="utf-8") as file:
-            return file.read()
-
-    def exists(self, name):
-        return os.path.exists(os.path.join(self.directory, name))
-
-    def start(self, *command):
-        """Starts a command in its own process group, as an interactive shell does."""
-        tool = Daemon("tool", ["setsid", "env", "--default-signal=INT", *command], self.environment, self.directory)
-        tool.expected = True
-        self.addCleanup(lambda: print(tool.log()[-6000:]))
-        return tool
-
-    def finish(self, tool, status):
-        """Waits for the tool, checks its exit status, and returns its output."""
-        self.assertEqual(tool.process.wait(SECONDS), status, tool.log()[-3000:])
-        return tool.log()
-
-    def wait(self, condition, what):
-        return self.cluster.wait(condition, SECONDS, what)
-
-    def wait_started(self, count):
-        """Waits until this many tasks have written their ids to the file "started", and returns the ids."""
-        ledger = Ledger(self.directory, "started")
-        self.wait(lambda: len(ledger.lines()) >= count, "%d tasks have started" % count)
-        return [line[0] for line in ledger.lines()]
-
-    def tasks(self):
-        return json.loads(self.cluster.zkq("status", "--all", "--json").stdout)["items"]
-
-    def states(self):
-        return sorted(task["state"] for task in self.tasks())
-
-    def definition(self, task_id):
-        return json.loads(self.cluster.zkq("show", "--json", task_id).stdout)["items"][0]["task"]
-
-    def cancel(self, task_id):
-        self.assertEqual(self.cluster.zkq("cancel", task_id).returncode, 0)
 
 
 @stories.slow
-@unittest.skipUnless(shutil.which("snakemake"), "Snakemake is missing (apt-get install snakemake)")
-class Snakemake(Workflow):
+@unittest.skipUnless(tools.PREFIX or shutil.which("snakemake"), "Snakemake is missing (apt-get install snakemake)")
+class Snakemake(tools.Workflow):
     SLOW = (
         'rule slow:\n    output: "{n}.out"\n    threads: 2\n    resources: mem_mb=500, runtime=90, zkq_options="--nice 7"\n'
         '    shell: "touch {output}; echo $ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done"\n'
