@@ -20,6 +20,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/task.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/error.h"
 #include "lib/handle/handle.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
@@ -174,7 +175,7 @@ explain_object(const struct diagnosis *diagnosis, struct problem *problem)
 	struct zkq_call *call = diagnosis->list.call;
 
 	if (problem->code == PROBLEM_QUEUE_UNREADABLE) {
-		problem->cause = arena_printf(&call->arena, "%s (%s)", problem->cause, call->handle->key_advice);
+		problem->cause = arena_printf(&call->arena, "%s (%s)", problem->cause, error_key_advice(call->handle));
 	} else if (problem->code == PROBLEM_QUEUE_PAUSED) {
 		EACH_ITEM (queue, diagnosis->parts.queues)
 			if (has_string(queue, "name", problem->subject))

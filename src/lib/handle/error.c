@@ -205,6 +205,17 @@ explain_unusable_key(const struct zkq *handle, const char *name, char *text, siz
 	    credential_explain_skipped(&handle->credential, reader, text, size);
 }
 
+const char *
+error_key_advice(const struct zkq *handle)
+{
+	const struct zk *zk = link_zk(handle->link);
+
+	if (zk_trust(zk) != TREE_CLOSED || acl_is_limited(zk_keys(zk)))
+		return handle->key_advice;
+	return "your admin key is valid, but a znode has a wrong ACL, which another ZooKeeper client may have set; "
+	       "'zkq admin fsck' lists such znodes, and 'zkq admin secure' corrects their ACLs";
+}
+
 /* For a handle that has no valid limited key. */
 static void
 put_key_advice(const struct zkq *handle, json_t *error)
@@ -216,7 +227,7 @@ put_key_advice(const struct zkq *handle, json_t *error)
 	/* For a key directory, key_advice may name the unreadable file of another key. */
 	if (!explained && handle->credential.directories && is_locked_out)
 		explained = explain_outdated_key(handle, NULL, why, sizeof why);
-	put_format(error, "hint", "%s", explained ? why : handle->key_advice);
+	put_format(error, "hint", "%s", explained ? why : error_key_advice(handle));
 }
 
 static void

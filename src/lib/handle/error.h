@@ -29,6 +29,8 @@ int error_of_rc(enum rc rc);
  * has none of them. Returns NULL otherwise. keys are those of the tree.
  */
 const char *error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int i);
+/* Returns the general remedy for a denied request, as a text that lives as long as the handle. */
+const char *error_key_advice(const struct zkq *handle);
 /* Adds the hint for ZKQ_ENOAUTH to an error object. name is the access key that the operation needs. */
 void error_put_missing_key(const struct zkq *handle, json_t *error, const char *name);
 /* Adds the hint for an unknown name: the nearest name if there is one, or else the command "zkq NOUN list". */

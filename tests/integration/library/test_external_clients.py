@@ -94,6 +94,23 @@ class ClosedTree(unittest.TestCase):
             )
             self.assertEqual(cluster.children("/"), ["zookeeper"])
 
+    @stories.slow
+    def test_parents_with_an_open_acl(self):
+        """A client that creates missing parents, as Curator can, turns a misspelled queue into open znodes."""
+        with Cluster() as cluster:
+            cluster.environment["ZKQ_AUTH"] = "digest:team:secret"
+            self.assertEqual(cluster.zkq("admin", "init").returncode, 0)
+            cluster.client.add_auth("digest", "team:secret")
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            cluster.client.ensure_path(stories.ROOT + "/queues/defualt/inbox")
+            self.assertRegex(cluster.zkq("queue", "remove", "defualt").stderr, "key is valid.*'zkq admin secure'")
+            self.assertRegex(cluster.zkq("doctor").stdout, "Cannot read queue defualt.*key is valid")
+            self.assertEqual(cluster.zkq("admin", "secure").returncode, 0)
+            cluster.wait(lambda: "queue defualt: loaded" in cluster.leader().log(), 60, "the missing znodes")
+            cluster.zkq("queue", "remove", "defualt")
+            cluster.wait(lambda: "defualt" not in cluster.zkq("queue", "list").stdout, 60, "the removal")
+
     def test_what_unauthenticated_clients_can_change(self):
         with Cluster() as cluster:
             cluster.environment["ZKQ_AUTH"] = "digest:team:secret"
