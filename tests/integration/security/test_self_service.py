@@ -536,6 +536,7 @@ class Attacks(SelfServiceCase):
         self.refuse("anna", path, {"env": ORDER, "expected_values": {"ORDER": 1}})
         for body in b'{"env":{"ORDER":"300001","ORDER":"300002"}}', b"[]", b"{", {"env": ["ORDER=300001"]}:
             self.refuse("anna", path, body)
+        self.assertEqual(self.refuse("anna", path, b"null")["error"], self.refuse("anna", path, b"{}")["error"])
         self.refuse("anna", path, {"env": ORDER}, Idempotency_Key="k")
         self.refuse("anna", path + "?name=private", {"env": ORDER})
 
