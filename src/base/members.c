@@ -19,8 +19,6 @@
 #include "core/util/json_scan.h"
 
 #define KEY_SIZE 64
-/* Above this value, a double cannot represent three decimal places. */
-#define THOUSANDTHS_MAX 9e12
 
 const char *
 get_string(const json_t *object, const char *key)
@@ -121,7 +119,7 @@ get_ms(const json_t *object, const char *key, int64_t absent)
 	/* Round a tiny positive duration up, because 0 often means "no limit". */
 	if (seconds > 0 && seconds < 0.001)
 		return 1;
-	return json_is_number(value) && fabs(seconds) < THOUSANDTHS_MAX ? to_thousandths(seconds) : absent;
+	return json_is_number(value) && fabs(seconds) <= THOUSANDTHS_MAX ? to_thousandths(seconds) : absent;
 }
 
 int64_t

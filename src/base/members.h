@@ -16,6 +16,9 @@
 	for (json_t * item, *item##_array = (json_t *)(array); item##_array; item##_array = NULL) \
 		for (size_t item##_index = 0; (item = json_array_get(item##_array, item##_index)); item##_index++)
 
+/* Above this value, a double cannot represent three decimal places. */
+#define THOUSANDTHS_MAX INT64_C(9000000000000)
+
 /* Use these in place of json_loads() and json_loadb(). They also refuse nesting beyond JSON_DEPTH_MAX (json_scan.h). */
 json_t *parse_json(const char *text, size_t flags, json_error_t *error);
 json_t *parse_json_bytes(const char *text, size_t len, size_t flags, json_error_t *error);
@@ -44,7 +47,7 @@ long long get_count(const json_t *object, const char *key);
 json_t *get_element(const json_t *object, const char *key, size_t index);
 /* Returns a number member, or 0 if it is absent. */
 double get_real(const json_t *object, const char *key);
-/* Reads a number of seconds and returns milliseconds. */
+/* Reads a number of seconds and returns milliseconds. A value beyond THOUSANDTHS_MAX seconds counts as absent. */
 int64_t get_ms(const json_t *object, const char *key, int64_t absent);
 /* Returns milliseconds since 1970, or 0 if the member is absent or is not a valid time. */
 int64_t get_time(const json_t *object, const char *key);

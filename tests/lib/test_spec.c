@@ -50,7 +50,7 @@ has_restrictions(const json_t *schema, const struct param *param)
 		return get_int(schema, "minimum", -1) == param->min &&
 		    get_int(schema, "maximum", INT64_MAX) == param->max;
 	if (param->type == PARAM_SECONDS || param->type == PARAM_DURATION)
-		return get_ms(schema, "maximum", 0) == param->max;
+		return get_ms(schema, "maximum", 0) == (param->max ? param->max : THOUSANDTHS_MAX * 1000);
 	if (param->type == PARAM_STRINGS)
 		schema = json_object_get(schema, "items");
 	if (param->check == check_queue_name)

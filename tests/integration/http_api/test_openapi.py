@@ -36,6 +36,18 @@ VALID = {
     "argv": ["true"],
 }
 OF_EVERY_TYPE = ("text", 7.5, True, ["text"], {"member": "text"})
+# The integers without a maximum that always fit into 32 bits: codes, and the numbers of things that are in ZooKeeper at
+# one time. Sizes, hashes, and counts that grow with time or with the history do not belong here.
+SMALL_INTEGERS = """
+MemberNumber attempt attempts_missing before behind blocked candidates changed claimed claims counts daemons_with_key
+daemons_without_key delayed deleted dispatchers ended entries ephemerals errors existed exit failed_last_hour first
+foreign_znodes free_slots gaps given_up held higher history history_files history_files_total in_other_queues inbox
+index job_size kept last line lines lost lost_workers max max_fails max_priority max_running member members
+missed_attempts mode not_failed notes occupied_port offset omitted oversized pending pid preemptible_tasks priority
+queues refused repaired results retries running schedules schedules_overdue schedules_paused script_returns signal slots
+special_count stages tasks total_weight try unchanged unfinished unrepaired unstarted upcoming v waiting warnings weight
+workers workers_draining workers_lost znodes
+""".split()
 
 CLIENT = """
 import createClient from "openapi-fetch";
@@ -200,6 +212,22 @@ def published_objects(value, seen):
         yield from published_objects([member for key, member in value.items() if not key.startswith("x-")], seen)
 
 
+def typed_schemas(value, name=None):
+    """Yields each schema in a part of openapi.json with its types, and with the name of its member or parameter."""
+    if isinstance(value, list):
+        for member in value:
+            yield from typed_schemas(member, name)
+    elif isinstance(value, dict):
+        if isinstance(value.get("type"), (str, list)):
+            yield name, {value["type"]} if isinstance(value["type"], str) else set(value["type"]), value
+        for key, member in value.items():
+            if key in ("properties", "schemas"):
+                for child_name, child in member.items():
+                    yield from typed_schemas(child, child_name)
+            elif key != "x-pairs":
+                yield from typed_schemas(member, value["name"] if "in" in value else name)
+
+
 class Spec(unittest.TestCase):
     maxDiff = None
 
@@ -260,6 +288,55 @@ class Spec(unittest.TestCase):
         for one in published_objects(schema.PUBLISHED["paths"], set()):
             if "object" in one.get("type", ()):
                 self.assertTrue({"properties", "additionalProperties", "$ref"} & set(one), one)
+
+    def test_numbers_declare_their_width(self):
+        """Without a format, generators use 32 bits, for an integer in Java and Go, and for a real number in Go."""
+        small = set()
+        for name, types, one in typed_schemas(schema.PUBLISHED):
+            if types - {"null"} == {"number"}:
+                self.assertEqual(one.get("format"), "double", name)
+            elif types - {"null"} == {"integer"} and one.get("format") != "int64":
+                self.assertLess(one.get("maximum", 0), 2**31, name)
+                # "size" is also the number of a job's members.
+                if "maximum" not in one and not (name == "size" and "members" in one.get("description", "")):
+                    small.add(name)
+        self.assertEqual(small, set(SMALL_INTEGERS), 'add "format": "int64", or a maximum')
+
+    def test_unset_members_are_not_sent_as_null(self):
+        """In a task, null removes the value of a weaker layer. oapi-codegen sends it unless a member has this mark."""
+        bodies = [one.get("requestBody") for path in schema.PUBLISHED["paths"].values() for one in path.values()]
+        nullable = [
+            (name, member)
+            for one in published_objects(bodies, set())
+            for name, member in one.get("properties", {}).items()
+            if "null" in resolve(member).get("type", ())
+        ]
+        self.assertIn("env", dict(nullable))
+        self.assertEqual([name for name, member in nullable if member.get("x-omitempty") is not True], [])
+
+    def test_omitted_bodies(self):
+        """A body is marked as required exactly if the server refuses a request without one. null is no body."""
+        with serve(workers=0) as (_, web):
+            web("POST", "/v1/schedule.set", {"name": "nightly", "times": "@yearly", "task": {"noop": True}})
+            for verb, template, operation in served_operations():
+                body = resolve(operation.get("requestBody", {}))
+                is_published = verb.lower() in schema.PUBLISHED["paths"].get(template, ())
+                # security/test_self_service.py tests /start, which needs a users file.
+                if "application/json" not in body.get("content", ()) or not is_published or "/start" in template:
+                    continue
+                for content in None, "null":
+                    task_id = web.submit(TASK)["id"] if "{id}" in template else None
+                    path = "/v1" + template.format(id=task_id, queue="default", name="nightly", worker="w1")
+                    response = web(verb, path, content, None)
+                    self.assertEqual(
+                        response.status == 400, body.get("required", False), (path, content, response.body[:200])
+                    )
+
+    def test_empty_list_of_states_selects_nothing(self):
+        with serve(workers=0) as (_, web):
+            task_id = web.submit(TASK)["id"]
+            self.assertEqual(web("POST", "/v1/task.cancel", {"ids": [task_id], "states": []})["items"], [])
+            self.assertEqual(web("GET", "/v1/tasks/" + task_id)["state"], "held")
 
     def test_member_in_a_path(self):
         with serve() as (cluster, web):
