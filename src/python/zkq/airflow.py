@@ -53,7 +53,8 @@ class ZkqOperator(BaseOperator):
         task_options: further options of Client.submit(), such as {"cpus": 4, "mem": "8G"}.
         conn_id: an Airflow connection whose extra field has the arguments of zkq.Client. By default, the settings of
             the zkq command are used.
-        key_prefix: distinguishes Airflow installations that run DAGs with the same ids in one zkq queue.
+        key_prefix: distinguishes Airflow installations that run DAGs with the same ids in one zkq queue. If it begins
+            with "zkq-request-", a queue has room for far more tasks a day. Change it only while no task is running.
     """
 
     template_fields = ("command", "env", "zkq_queue", "task_options")
@@ -131,6 +132,10 @@ class ZkqOperator(BaseOperator):
     def _find_or_submit(self, client: Client, context: Context) -> Task:
         instance = context["ti"]
         prefix = f"{self.key_prefix}/{instance.dag_id}/{instance.run_id}/{instance.task_id}/{instance.map_index}"
+        # The iterations of a loop (Airflow 3.4) have the same ids, and each counts its tries from 1. So do the
+        # iterations that replace them after a clear, which are in another region.
+        if loop := getattr(instance, "loop", None):
+            prefix += f"/{loop.region_id}/{loop.index}"
         name = f"{instance.dag_id}.{instance.task_id}".encode()[-NAME_MAX:].decode(errors="ignore")
         options = {"env": self.env, **(self.task_options or {}), "name": f"{name}#{instance.try_number}"}
         options = {option: _convert_rendered(option, value) for option, value in options.items()}

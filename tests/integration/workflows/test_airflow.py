@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import re
 import signal
 import urllib.request
 
@@ -19,7 +20,7 @@ class Airflow(tools.PythonWorkflow):
     DAGS = """
 import os, zkq
 from datetime import timedelta
-from airflow.sdk import DAG
+from airflow.sdk import DAG, task_group
 from zkq.airflow import ZkqOperator
 
 def record_pid(context):
@@ -49,6 +50,19 @@ define("unconfirmed", "true", pre_execute=lose_first_reply)
 define("stopped", WAIT)
 define("cancelled", WAIT)
 define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
+
+with DAG("loop"):
+    @task_group
+    def body():
+        ZkqOperator.partial(
+            task_id="t", env={"I": "{{ loop.index }}", "TRY": "{{ ti.try_number }}"}, task_options={"cwd": DIRECTORY},
+            retries=1, retry_delay=timedelta(0), key_prefix="zkq-request-airflow",
+        ).expand(command=["[ $I.$TRY != 2.1 ] || exit 3; echo %s$I >> loop.started" % name for name in "ab"])
+    body.loop(max_iterations=2)
+
+with DAG("defaults"):
+    ZkqOperator(task_id="t", command="[[ a ]] && (sleep 1; echo late > $ZKQ_RESULT_FILE) &")
+    ZkqOperator(task_id="left", command=[DIRECTORY + "/leave"])
 """
 
     def setUp(self):
@@ -61,6 +75,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
             "CORE__PARALLELISM": "3",
             "CORE__DAGS_ARE_PAUSED_AT_CREATION": "False",
             "CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS": "True",
+            "CORE__HOSTNAME_CALLABLE": "socket.gethostname",
             "API__HOST": "127.0.0.1",
             "API__PORT": str(port),
             "API__WORKERS": "1",
@@ -74,6 +89,8 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         )
         self.environment["AIRFLOW_CONN_WEB"] = json.dumps({"conn_type": "generic", "extra": {"url": self.web_link()}})
         self.write("dags.py", "DIRECTORY = %r\n%s" % (self.directory, self.DAGS))
+        self.write("leave", "#!/bin/sh\necho data > forgotten\n")
+        os.chmod(self.directory + "/leave", 0o755)
         self.write("example.py", example("from airflow.sdk"))
         self.finish(self.start("airflow", "db", "migrate"), 0)
         self.finish(self.start("airflow", "dags", "reserialize"), 0)
@@ -126,6 +143,8 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         for scenario in (
             self.check_example,
             self.check_retry_and_clear,
+            self.check_loop,
+            self.check_defaults_of_tasks,
             self.check_restart,
             self.check_success_while_down,
             self.check_cancels,
@@ -146,8 +165,8 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         """The executor reports the end of a try seconds after its state has changed. A clear at that moment crashes the
         scheduler (StaleDataError). After a deletion, it would attribute the report to the try with the same number in
         the new run, and fail it with "state mismatch"."""
-        report = "executor event with state success for task instance TaskInstanceKey(dag_id='flaky'"
-        self.wait(lambda: self.scheduler.log().count(report) == tries, "the executor has reported %d tries" % tries)
+        report = re.compile(r"executor event with state success for task instance .*dag_id='flaky'")
+        self.wait(lambda: len(report.findall(self.scheduler.log())) == tries, "%d tries are reported" % tries)
         # The scheduler logs a report before it commits it, and sends its next heartbeat afterwards.
         heartbeat = self.scheduler_heartbeat()
         self.wait(lambda: self.scheduler_heartbeat() != heartbeat, "the scheduler has sent a heartbeat")
@@ -170,6 +189,23 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.trigger("flaky")
         self.wait_state("flaky", "success", 2)
         self.assertEqual(len(set(self.started("flaky"))), 5)
+
+    def wait_run(self, dag):
+        self.wait(lambda: self.api(dag + "/dagRuns/r1")["state"] in ("success", "failed"), "the run has ended")
+        self.assertEqual(self.api(dag + "/dagRuns/r1")["state"], "success")
+
+    def check_loop(self):
+        """The first try of the second iteration fails. Its retry must not take the result of the first iteration."""
+        self.trigger("loop")
+        self.wait_run("loop")
+        self.assertEqual(sorted(self.started("loop")), ["a1", "a2", "b1", "b2"])
+
+    def check_defaults_of_tasks(self):
+        """A text runs in bash, the result of its background process counts, and the log names left files."""
+        self.trigger("defaults")
+        self.wait_run("defaults")
+        self.assertEqual(self.api("defaults/dagRuns/r1/taskInstances/t/xcomEntries/return_value")["value"], "late")
+        self.assertIn("forgotten", self.log("defaults", 1))
 
     def check_restart(self):
         task_id, pid = self.run_until_output("reattach")
