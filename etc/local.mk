@@ -19,9 +19,13 @@ EXTRA_DIST += \
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml %D%/monitoring/zkq-dashboard.json %D%/monitoring/zkq-prometheus.yml
 dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman %D%/zkq-tunnel %D%/zkq-web-socket
 snakemakedir = $(pkgdatadir)/snakemake
-dist_snakemake_DATA = %D%/workflows/snakemake/config.yaml %D%/workflows/snakemake/zkq-snakemake-job
+dist_snakemake_DATA = \
+	%D%/workflows/snakemake/config.v8+.yaml \
+	%D%/workflows/snakemake/config.yaml \
+	%D%/workflows/snakemake/zkq-snakemake-job
 dist_snakemake_SCRIPTS = \
 	%D%/workflows/snakemake/zkq-snakemake-cancel \
+	%D%/workflows/snakemake/zkq-snakemake-sidecar \
 	%D%/workflows/snakemake/zkq-snakemake-status \
 	%D%/workflows/snakemake/zkq-snakemake-submit
 exampledir = $(docdir)/examples

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """zkq-workflows(7) with the real Snakemake: that of ZKQ_TEST_TOOLS, or else Debian's."""
+import glob
+import json
 import os
 import shutil
 import signal
@@ -12,6 +14,9 @@ from workflows import tools
 from workflows.tools import SECONDS, example
 
 TOOLS = SOURCE + "/etc/workflows"
+# The major version.
+INSTALLED = glob.glob(tools.PREFIX + "/lib/python*/site-packages/snakemake-*.dist-info") if tools.PREFIX else []
+VERSION = int(INSTALLED[0].rpartition("/snakemake-")[2].partition(".")[0]) if INSTALLED else 7
 
 
 @stories.slow
@@ -26,11 +31,16 @@ class Snakemake(tools.Workflow):
         super().setUp()
         os.makedirs(self.cluster.folder + "/xdg/snakemake")
         os.symlink(TOOLS + "/snakemake", self.cluster.folder + "/xdg/snakemake/zkq")
-        # With CI=true, Snakemake polls every second instead of every ten.
+        # With CI=true, Snakemake 7 polls every second instead of every ten.
         self.environment.update(XDG_CONFIG_DIRS=self.cluster.folder + "/xdg", CI="true")
+        self.environment["TMPDIR"] = self.cluster.folder
 
     def snakemake(self, *arguments):
-        return self.start("snakemake", "--profile", "zkq", *arguments)
+        polling = ["--seconds-between-status-checks=1"] if VERSION >= 8 else []
+        return self.start("snakemake", *polling, "--profile", "zkq", *arguments)
+
+    def wait_for_sidecar(self):
+        self.wait(lambda: not glob.glob(self.cluster.folder + "/zkq-snakemake.*"), "the sidecar has ended")
 
     def test_success(self):
         self.write("Snakefile", example("rule all:"))
@@ -69,9 +79,16 @@ class Snakemake(tools.Workflow):
         rules = {
             "plain": "",
             "grouped": 'group: "grouped"',
+            "large": 'input: "large.in"',
+            "many": 'input: ["empty.in"] * 120',
             "own": "resources: mem_mb=1500",
             "same": "resources: mem_mb=1000",
+            "mib": "resources: mem_mib=600",
+            "text": 'resources: mem="2GB"',
         }
+        self.write("empty.in", "")
+        self.write("large.in", "")
+        os.truncate(self.directory + "/large.in", 700_300_000)
         self.write(
             "Snakefile",
             "".join(
@@ -83,14 +100,50 @@ class Snakemake(tools.Workflow):
         output = self.finish(self.snakemake(*rules, *arguments), 0)
         return {name: int(self.read(name + ".out")) >> 20 for name in rules}, output
 
+    # Snakemake 9 converts mem_mib to mem_mb.
+    MEMORY = dict(plain=0, grouped=0, large=0, many=0, own=1500, same=1000, mib=629 if VERSION >= 9 else 600, text=2000)
+
     def test_default_memory_is_no_limit(self):
-        self.assertEqual(self.requested_memory()[0], {"plain": 0, "grouped": 0, "own": 1500, "same": 1000})
+        memory, output = self.requested_memory()
+        self.assertEqual(memory, self.MEMORY)
+        self.assertNotIn("warning: mem_mb", output)
+
+    def test_default_memory_turned_off(self):
+        memory, output = self.requested_memory("--default-resources", "mem_mb=0", "zkq_queue=default")
+        self.assertEqual(memory, self.MEMORY)
+        self.assertNotIn("warning: mem_mb", output)
 
     def test_default_memory_with_other_default_resources(self):
-        """The option replaces the setting of the profile, which brings Snakemake's default back."""
-        memory, output = self.requested_memory("--default-resources", "zkq_queue=default")
-        self.assertEqual(memory, {"plain": 0, "grouped": 0, "own": 1500, "same": 0})
-        self.assertEqual(output.count("add mem_mb=None to --default-resources"), 1)
+        """The option brings Snakemake's default back."""
+        memory, output = self.requested_memory("--default-resources", "zkq_options='--nice 7'", "zkq_queue=default")
+        self.assertEqual(memory, dict(self.MEMORY, same=0))
+        self.assertEqual(output.count("add mem_mb=0 to --default-resources"), 1)
+
+    def test_default_memory_that_cannot_be_recognized(self):
+        """A limit that may be Snakemake's default has a warning."""
+        rule = 'rule r:\n    output: "out"\n    %s\n    shell: "echo ${{ZKQ_MEM-0}} > {output}"\n'
+        for line, defaults in ('group: "g"\n    resources: disk_mb=7', ["zkq_queue=default"]), ("", []):
+            self.write("Snakefile", rule % line)
+            output = self.finish(self.snakemake("--force", "--default-resources", *defaults), 0)
+            is_limit = int(self.read("out")) > 0
+            self.assertIn("is a hard limit" if is_limit else "is not requested", output)
+
+    def test_background_process(self):
+        """The output is complete when the next rule reads it, and temporary files cause no warning."""
+        self.write(
+            "Snakefile",
+            'rule copy:\n    input: "a"\n    output: "b"\n    shell: "cp a b"\n'
+            'rule slow:\n    output: "a"\n    shell: "date > $(mktemp); touch a; '
+            '(until [ -e go ]; do sleep 0.1; done; echo complete > a) > /dev/null 2>&1 &"\n',
+        )
+        snakemake = self.snakemake()
+        self.wait(lambda: "background" in json.dumps(self.tasks()), "the task waits for its background process")
+        self.write("go", "")
+        self.finish(snakemake, 0)
+        self.assertEqual(self.read("b"), "complete\n")
+        self.assertNotIn(
+            "left_files", self.cluster.zkq("show", "--json", *(task["id"] for task in self.tasks())).stdout
+        )
 
     def test_failure(self):
         self.write("Snakefile", 'rule broken:\n    output: "out"\n    shell: "echo $((6 * 7)) errors >&2; exit 3"\n')
@@ -101,7 +154,7 @@ class Snakemake(tools.Workflow):
 
     def test_rule_that_fits_on_no_worker(self):
         self.write("Snakefile", 'rule wide:\n    output: "out"\n    threads: 8\n    shell: "touch {output}"\n')
-        snakemake = self.snakemake()
+        snakemake = self.snakemake(*(["--cores=8"] if VERSION == 8 else []))
         self.wait(lambda: "needs 8" in snakemake.log(), "the explanation")
         self.cluster.worker("w2", 8, extra=["--resource=mem(16G)"])
         self.assertEqual(self.finish(snakemake, 0).count("no worker can run"), 1)
@@ -114,6 +167,44 @@ class Snakemake(tools.Workflow):
         os.killpg(snakemake.pid, signal.SIGINT)
         self.finish(snakemake, 1)
         self.wait(lambda: self.states() == ["cancelled"] * 3, "the tasks are cancelled")
+
+    def check_interrupt_during_status_check(self, kill):
+        """Snakemake 8 and later forget their jobs while they check them. A "zkq" that waits prolongs the check."""
+        os.mkdir(self.directory + "/bin")
+        self.write(
+            "bin/zkq",
+            '#!/bin/sh\nif [ "$1" = status ] && [ -e hold ]; then\n'
+            "    touch checking; while [ -e hold ]; do sleep 0.1; done\n"
+            'fi\nexec %s "$@"\n' % shutil.which("zkq", path=self.environment["PATH"]),
+        )
+        os.chmod(self.directory + "/bin/zkq", 0o755)
+        self.environment["PATH"] = self.directory + "/bin:" + self.environment["PATH"]
+        self.write("Snakefile", self.SLOW)
+        snakemake = self.snakemake("1.out", "2.out", "3.out")
+        self.wait(lambda: snakemake.log().count("with external jobid") == 3, "three jobs are submitted")
+        self.write("hold", "")
+        self.wait(lambda: self.exists("checking"), "Snakemake checks a job")
+        kill(snakemake.pid, signal.SIGINT)
+        self.wait(lambda: "Terminating processes" in snakemake.log(), "Snakemake has noticed the signal")
+        os.remove(self.directory + "/hold")
+        self.finish(snakemake, 1)
+        self.wait(lambda: self.states() == ["cancelled"] * 3, "the tasks are cancelled")
+        self.wait_for_sidecar()
+
+    def test_interrupt_during_status_check(self):
+        self.check_interrupt_during_status_check(os.killpg)
+
+    def test_interrupt_of_snakemake_alone(self):
+        self.check_interrupt_during_status_check(os.kill)
+
+    def test_immediate_submit(self):
+        """These tasks are meant to outlive Snakemake."""
+        self.write("Snakefile", self.SLOW)
+        self.finish(self.snakemake("--immediate-submit", "--notemp", "1.out"), 0)
+        self.wait_for_sidecar()
+        (task_id,) = self.wait_started(1)
+        self.write("go", "")
+        self.assertEqual(self.cluster.result(task_id, SECONDS)["state"], "done")
 
     def test_interrupt_during_submission(self):
         with Forwarder(self.cluster.ensemble.address) as proxy:
