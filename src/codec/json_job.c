@@ -128,7 +128,8 @@ static const struct field summary_fields[] = { FIELD(rec_job, "size", size, .mos
 						   .always = true),
 	OWN(write_counts, read_counts), TIME(rec_job, "started", started_ms),
 	FIELD(rec_job, "max_running", max_running, .most = JOB_SIZE_MAX),
-	FIELD(rec_job, "max_fails", max_fails, .most = JOB_SIZE_MAX, .absent = -1), END };
+	FIELD(rec_job, "max_fails", max_fails, .most = JOB_SIZE_MAX, .absent = -1),
+	FIELD(rec_job, "time_limit", time_limit_s, .most = INT32_MAX), END };
 
 static void
 write_progress(struct text *text, const void *record)

@@ -40,6 +40,8 @@ struct ijob {
 	struct itask *members;
 	bool abandoned;             /* a member was removed without a result */
 	int max_running, max_fails; /* of its conditions; 0 and -1 = none */
+	int64_t time_limit_ms;      /* likewise; 0 = none */
+	int64_t assigned_ms;        /* when its first member was assigned; 0 = never */
 	UT_hash_handle hh;
 };
 
@@ -1250,16 +1252,29 @@ is_paused_job(struct invariant *invariant, const struct itask *entry)
 	    (!invariant->jumped && invariant->time_ms < entry->start_ms - slack_of(invariant, invariant->time_ms));
 }
 
+static bool
+may_be_out_of_time(struct invariant *invariant, const struct ijob *job)
+{
+	const int64_t deadline_ms = job->assigned_ms + job->time_limit_ms;
+
+	return job->time_limit_ms && job->assigned_ms &&
+	    (invariant->jumped || invariant->time_ms >= deadline_ms - slack_of(invariant, invariant->time_ms));
+}
+
 /* J1, J3 and J4. */
 static void
 look_at_member_claim(struct invariant *invariant, const struct itask *task)
 {
-	const struct ijob *job = task->job;
+	struct ijob *job = task->job;
 	const struct itask *entry = job->entry;
 	int claims = 0, regular = 0;
 
+	if (!job->assigned_ms)
+		job->assigned_ms = invariant->time_ms;
 	if (!entry || task == entry || !entry->in_tasks || entry->waits ||
-	    (is_paused_job(invariant, entry) && !(task->final && is_asked(invariant, entry, "\"end\":", INT64_MAX)))) {
+	    (is_paused_job(invariant, entry) &&
+		!(task->final &&
+		    (is_asked(invariant, entry, "\"end\":", INT64_MAX) || may_be_out_of_time(invariant, job))))) {
 		invariant_break(invariant, "task %s is assigned, and its job does not allow that", task->key);
 		return;
 	}
@@ -1297,6 +1312,8 @@ job_condition_changed(struct invariant *invariant, const struct node *node, bool
 		job_of(invariant, node->task.token)->max_running = create ? atoi(condition->text) : 0;
 	else if (condition->kind == CONDITION_MAX_FAILS)
 		job_of(invariant, node->task.token)->max_fails = atoi(condition->text);
+	else if (condition->kind == CONDITION_TIME_LIMIT)
+		job_of(invariant, node->task.token)->time_limit_ms = 1000LL * atoi(condition->text);
 }
 
 /* Notes how a member has ended. J5: a job ends after its members, and its result tells the truth about them. */
@@ -1331,10 +1348,12 @@ job_task_ended(struct invariant *invariant, struct itask *task, const struct blo
 		if (!told || memcmp(counts, told->counts, sizeof counts) != 0 ||
 		    (task->end == STATE_DONE && counts[STATE_DONE] + unneeded != told->size) ||
 		    (task->end == STATE_FAILED && counts[STATE_DONE] + unneeded == told->size) ||
+		    (task->end == STATE_TIMEOUT &&
+			(!counts[STATE_CANCELLED] || !may_be_out_of_time(invariant, task->job))) ||
 		    task->unneeded != (task->end == STATE_DONE && unneeded > 0) || find_job_record(invariant, task))
 			invariant_break(invariant, "the result of job %s is not true: %s", task->key, blob->data);
-		if (unneeded && task->end != STATE_DONE && task->end != STATE_CANCELLED && !count_failures(task->job) &&
-		    !left_out)
+		if (unneeded && task->end != STATE_DONE && task->end != STATE_CANCELLED && task->end != STATE_TIMEOUT &&
+		    !count_failures(task->job) && !left_out)
 			invariant_break(invariant, "job %s had nothing to do, and is not done: %s", task->key,
 			    blob->data);
 	}

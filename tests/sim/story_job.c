@@ -267,6 +267,59 @@ START_TEST(one_request_cancels_a_job)
 }
 END_TEST
 
+/* The leader fails before the deadline, while it stops the members, or when only the job itself is left to end. */
+START_TEST(a_time_limit_stops_a_job_but_not_its_final_task)
+{
+	static const char *const moments[] = { NULL, "leader: +order w1#1 kill",
+		"w1: -claim w1#1 t6 -task t6 +result t6 done" };
+
+	begin(1, 1, 60);
+	user_submit_job(s1,
+	    "{'job_time_limit':100,'start_in':200,'stages':[{'numbers':'1-2','task':{" SUCCEEDS "}},"
+	    "{'numbers':'301','task':{'hold':true}},{'numbers':'302','task':{'needs':'2'}},"
+	    "{'numbers':'303','task':{'final':true," SUCCEEDS "}}]}");
+	story_run_ms(story, 230000);
+	story_until(story, "w1: starts t3");
+	if (_i >= 9)
+		user_hold(s1, 1);
+	if (moments[_i % 3])
+		story_until(story, moments[_i % 3]);
+	strike(_i / 3 % 3);
+	story_run_ms(story, 100000);
+	end_with("timeout done cancelled cancelled cancelled done");
+}
+END_TEST
+
+/* Nothing runs at the deadline, and nothing else changes. */
+START_TEST(a_time_limit_includes_waits)
+{
+	begin(1, 1, 3);
+	user_submit_job(s1,
+	    "{'job_time_limit':20,'stages':[{'numbers':'1','task':{" SUCCEEDS
+	    "}},{'numbers':'2','task':{'hold':true}}]}");
+	story_until(story, "w1: starts t2");
+	story_run_ms(story, 19000);
+	ck_assert_uint_eq(counts().results, 1);
+	story_run_ms(story, 2000);
+	ck_assert_uint_eq(counts().results, 3);
+	end_with("timeout done cancelled");
+}
+END_TEST
+
+START_TEST(a_final_task_may_outlast_the_time_limit)
+{
+	char job[300];
+
+	begin(1, 1, 10);
+	snprintf(job, sizeof job,
+	    "{'job_time_limit':15,'stages':[{'numbers':'1','task':{%s}},"
+	    "{'numbers':'2-3','task':{'final':true," SUCCEEDS "}}]}",
+	    _i ? FAILS : SUCCEEDS);
+	user_submit_job(s1, job);
+	end_with(_i ? "failed failed done done" : "done done done done");
+}
+END_TEST
+
 START_TEST(a_job_that_never_started_is_cancelled_with_its_final_task)
 {
 	begin(1, 1, 3);
@@ -427,6 +480,9 @@ story_job(void)
 	tcase_add_loop_test(tcase, killed_orphans_are_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, a_job_with_nothing_to_do_is_done, 0, 8);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
+	tcase_add_loop_test(tcase, a_time_limit_stops_a_job_but_not_its_final_task, 0, 12);
+	tcase_add_test(tcase, a_time_limit_includes_waits);
+	tcase_add_loop_test(tcase, a_final_task_may_outlast_the_time_limit, 0, 2);
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);
 	tcase_add_loop_test(tcase, jobs_wait_for_each_other, 0, 3);
 	tcase_add_loop_test(tcase, a_job_expires_unless_it_has_started, 0, 2);

@@ -53,7 +53,8 @@ warn_about_late_option(char **operands)
 	    "--on-fail --on-done --on-end --on-lost --start-at --start-by --start-within "
 	    "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
 	    "--at-most-once --non-exclusive --all-workers --return --send --receive "
-	    "--receive-each --after-any --after-fail --max-running --max-fails --no-retry-on";
+	    "--receive-each --after-any --after-fail --max-running --max-fails --no-retry-on "
+	    "--job-time-limit";
 	bool found = false;
 
 	if (settings.quiet || !operands[0] || cli_has_separator(operands))

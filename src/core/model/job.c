@@ -149,6 +149,7 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 		.job = { .id = task_id_of(queue, seg, token),
 		    .size = job->size,
 		    .max_fails = -1,
+		    .time_limit_s = job->time_limit_s,
 		    .data.identity = identify_job(&job->entry) } };
 	const struct record data = data_record(&plan->arena, job, seg, part_segs);
 	struct record entry = { .kind = REC_TASK, .task = job->entry };

@@ -46,7 +46,8 @@ struct job_plan {
 	struct rec_task entry;              /* the entry task, which represents the job in its queue */
 	const struct condition *conditions; /* start conditions of the entry task */
 	int condition_count;
-	int size; /* the number of members */
+	int size;         /* the number of members */
+	int time_limit_s; /* as in struct rec_job */
 	const struct job_part *parts;
 	int part_count;
 	uint64_t checked_bytes;                /* the JSON of the members that had to be expanded to validate the job */

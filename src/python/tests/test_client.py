@@ -591,7 +591,8 @@ def test_stored_job(client, name):
     job.resume()
 
     # The cluster still remembers the workers that other tests have started.
-    job = client.set_schedule(name, "never", ["true"], all_workers=True, where="worker==w1", max_running=1, max_fails=0)
+    limits = {"max_running": 1, "max_fails": 0, "job_time_limit": "1h"}
+    job = client.set_schedule(name, "never", ["true"], all_workers=True, where="worker==w1", **limits)
     assert job.workers() == [{"name": "w1", "available": True}]
     with pytest.raises(zkq.Invalid, match="name those that you mean"):
         job.run()

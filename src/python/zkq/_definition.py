@@ -51,6 +51,7 @@ LIST_FIELDS = {
 }
 DURATION_FIELDS = {
     "time_limit",
+    "job_time_limit",
     "kill_grace",
     "pause_limit",
     "warn_before",

@@ -27,6 +27,7 @@ class Fields(TypedDict, total=False):
     stdout: Text
     stderr: Text
     time_limit: Duration | None
+    job_time_limit: Duration | None
     kill_grace: Duration | None
     orphans: Text
     pause_limit: Duration | None

@@ -118,7 +118,7 @@ const tryTable = job =>
 
 /** explained is the complete task object of the job, once it has arrived. */
 function jobFacts({ task, stages, kind }, schedule, explained = {}) {
-	const { max_running, max_fails } = task.job ?? {};
+	const { max_running, max_fails, time_limit_seconds, deadline } = task.job ?? {};
 	const retries = Math.max(0, ...stages.map(stage => stage.retries ?? 0));
 	const origin = task.schedule && [
 		T.schedule,
@@ -131,6 +131,7 @@ function jobFacts({ task, stages, kind }, schedule, explained = {}) {
 		[C.queue, link(queueAddress(task.queue), T.queue(task.queue, task.priority ?? stages[0]?.priority))],
 		[S.atOnce, S.limit(max_running)],
 		[S.onFailure, S.failurePolicy(retries, max_fails, kind)],
+		[S.timeLimit, time_limit_seconds && S.deadline(duration(time_limit_seconds * SECOND), deadline && when(deadline))],
 		[S.nextRun, schedule?.next && when(schedule.next)],
 		[S.lastRuns, !page.narrow && schedule?.runs.length > 1 && lastRuns(schedule)],
 		...resultRows(explained),

@@ -236,7 +236,7 @@ condition_check_entry(struct step *step, const struct task *entry, const struct 
 		if (condition->time_ms)
 			check_time(step, member, condition, claim->run);
 		else if (condition->kind != CONDITION_MAX_RUNNING && condition->kind != CONDITION_MAX_FAILS &&
-		    condition->kind != CONDITION_KEEP)
+		    condition->kind != CONDITION_TIME_LIMIT && condition->kind != CONDITION_KEEP)
 			finding_fault(step, "J1", "member %s is assigned while its job has the condition %s",
 			    audit_task_id(member), condition->word);
 }

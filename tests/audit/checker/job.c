@@ -317,8 +317,10 @@ check_member_claim(struct step *step, struct job *job, const struct task *task, 
 	if (is_unaccepted(step->audit, job))
 		finding_fault(step, "J1", "member %s is assigned, although its job was not accepted",
 		    audit_task_id(task));
-	/* Final members still run after the job is cancelled. If the entry predates the log, the cancel may too. */
-	if (job->entry && !(task->final && (job->entry->end_asked || !job->entry->born)))
+	/* Final members still run after a cancel or a time limit. If the entry predates the log, the cancel may too. */
+	if (job->entry &&
+	    !(task->final &&
+		(job->entry->end_asked || !job->entry->born || entry_limit(job, CONDITION_TIME_LIMIT) > 0)))
 		condition_check_entry(step, job->entry, task, claim);
 	check_limits(step, job, task);
 	if (task->final && job->live_ordinary)
@@ -465,7 +467,7 @@ check_summary(struct step *step, const struct job *job, const struct task *entry
 	}
 	const bool has_succeeded = job->counts[STATE_DONE] + job->unneeded == job->size;
 
-	if ((parse_state(entry->state) == STATE_FAILED && has_succeeded) ||
+	if ((parse_state(entry->state) >= STATE_FAILED && has_succeeded) ||
 	    (parse_state(entry->state) == STATE_DONE && !has_succeeded))
 		finding_fault(step, "J5", "job %s ends as %s, although %d of its %d members are done",
 		    audit_task_id(entry), entry->state, job->counts[STATE_DONE], job->size);
