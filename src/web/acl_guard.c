@@ -34,7 +34,7 @@ struct waiter {
 };
 
 static struct thread_call *prober;
-static json_t *answers; /* of client.probe_acls; NULL = failed; belongs to the thread while it is probing */
+static json_t *answers;       /* of client.probe_acls; NULL = failed; belongs to the thread while it is probing */
 static char probe_error[512]; /* likewise; why answers is NULL */
 static struct timer *timer;
 static int64_t interval_ms = FIRST_INTERVAL_MS;

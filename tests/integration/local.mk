@@ -117,6 +117,7 @@ EXTRA_DIST += \
 	%D%/harness/pinned.py \
 	%D%/harness/placementcheck.py \
 	%D%/harness/plantedhistory.py \
+	%D%/harness/postgres.py \
 	%D%/harness/proxy.py \
 	%D%/harness/randomized.py \
 	%D%/harness/recipes.py \
@@ -158,6 +159,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_receive_optional.py \
 	%D%/jobs/test_rolling.py \
 	%D%/jobs/test_skip_on.py \
+	%D%/jobs/test_time_limit.py \
 	%D%/jobs/test_stage_names.py \
 	%D%/library/__init__.py \
 	%D%/library/test_c_programs.py \
@@ -188,6 +190,7 @@ EXTRA_DIST += \
 	%D%/schedules/test_debian_cron.py \
 	%D%/schedules/test_failover.py \
 	%D%/schedules/test_files.py \
+	%D%/schedules/test_frequent_source.py \
 	%D%/schedules/test_long_backfills.py \
 	%D%/schedules/test_parameters.py \
 	%D%/schedules/test_runs.py \

@@ -111,9 +111,13 @@ static void
 write_table(const char *schedule, struct rec_cursor *table)
 {
 	const struct node cursor = node_schedule(NODE_CURSOR, "default", schedule);
+	const struct record record = read_record(node_schedule(NODE_SCHEDULE, "default", schedule), REC_SCHEDULE);
+	struct calendar calendar;
+	char why[CRON_EXPR_WHY_SIZE];
 	size_t len;
 
-	run_table_trim(table);
+	ck_assert(schedule_calendar(&record.schedule, schedule, &calendar.times, &calendar.zone, why));
+	run_table_trim(&arena, table, &calendar);
 
 	const char *text = record_encode(&arena, &(struct record){ .kind = REC_CURSOR, .cursor = *table }, &len);
 

@@ -59,6 +59,7 @@ UNIT_TESTS = \
 	%D%/test_round \
 	%D%/test_run_name \
 	%D%/test_run_table \
+	%D%/test_source_gaps \
 	%D%/test_runner \
 	%D%/test_sandbox \
 	%D%/test_schedule_run \

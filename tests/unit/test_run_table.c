@@ -24,12 +24,6 @@ static int64_t variant;  /* of the next tries */
 static const char *date; /* likewise */
 
 static void
-setup(void)
-{
-	table = run_table_copy(&arena, &(struct rec_cursor){ .times = "0 0 * * *" });
-}
-
-static void
 teardown(void)
 {
 	arena_free(&arena);
@@ -44,6 +38,13 @@ set_times(const char *times)
 					.zone = "Europe/Berlin",
 					.rule = "CET-1CEST,M3.5.0,M10.5.0/3" },
 	    "s", &calendar.times, &calendar.zone, why));
+}
+
+static void
+setup(void)
+{
+	table = run_table_copy(&arena, &(struct rec_cursor){ .times = "0 0 * * *" });
+	set_times(table.times);
 }
 
 /* Some runs have no duration. */
@@ -72,7 +73,7 @@ run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 	table.at_ms = trigger == RUN_REGULAR ? at_ms : table.at_ms;
 	run_table_start_try(&arena, &table, &try);
 	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number, choose_duration(at_ms), date);
-	run_table_trim(&table);
+	run_table_trim(&arena, &table, &calendar);
 	record.cursor = table;
 	encoded = record_encode(&next, &record, &len);
 	arena_free(&arena);
@@ -167,7 +168,7 @@ START_TEST(weekly_follower_needs_every_day)
 	followed.follows = follows_parse("s@yesterday");
 	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), previous_ms);
 	set_times("@every 12h");
-	ck_assert_int_eq(find_obstacle(&followed, "@every 24h", at_ms), NEVER);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 6h", at_ms), NEVER);
 }
 END_TEST
 

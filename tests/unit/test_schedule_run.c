@@ -48,7 +48,7 @@ look_at(int64_t now_s)
 	schedule_run_decide(&arena, &facts, &decided);
 	if (!decided.changed)
 		return;
-	run_table_trim(&decided.cursor);
+	run_table_trim(&arena, &decided.cursor, &(struct calendar){ times, zone });
 	cursor = decided.cursor;
 	facts.cursor = &cursor;
 }

@@ -69,6 +69,8 @@ cron_report_waits(const char *queue, const char *name, const json_t *ids)
 		if (!get_bool(row, "waits_for_followed") || !contains_string(ids, get_string_or(row, "id", "")))
 			continue;
 		cli_message("%s: %s %s", name, get_string(row, "id"), print_advice(get_string(row, "detail")));
+		if (get_string(row, "repair"))
+			cli_message("%s: %s", name, print_advice(get_string(row, "repair")));
 		cli_message_once("%s: for the command that runs it without waiting, see: zkq cron show %s -Q %s", name,
 		    name, queue);
 	}

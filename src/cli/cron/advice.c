@@ -384,6 +384,10 @@ advice_report_pair(const json_t *pair, const char *queue)
 	else
 		cli_message("%s follows %s: its run for %s will need those of %s from %s to %s", follower, source, next,
 		    source, first, last);
+	if (get_bool(pair, "has_former_times"))
+		cli_message("%s will wait, because %s had other times during that period; check its runs, and then use "
+			    "--ignore-follows as 'zkq cron show' proposes",
+		    follower, source);
 	if (!queue || !cron_clock(missing, first))
 		return;
 

@@ -319,6 +319,27 @@ release_waiting_run(struct arena *arena, const struct schedule_run_input *input,
 	}
 }
 
+/* Waiting cannot close a gap, so the schedule is overdue at once. Clients learn that from the cursor. */
+static void
+note_held_run(const struct schedule_run_input *input, struct schedule_run_decision *decision)
+{
+	const struct calendar calendar = { *input->times, *input->zone };
+	struct rec_cursor *cursor = &decision->cursor;
+
+	for (const struct rec_run *run = cursor->runs; input->followed && run < cursor->runs + cursor->run_count;
+	     run++) {
+		if (run->reason != NO_TASK_WAITING)
+			continue;
+		if (run->at_ms == cursor->held_ms)
+			return;
+		if (followed_waits_for_gap(input->followed, &calendar, run->at_ms)) {
+			cursor->held_ms = run->at_ms;
+			decision->changed = true;
+			return;
+		}
+	}
+}
+
 /*
  * Decides what happens at the count scheduled times in due (seconds since 1970), and returns how many were decided.
  * more is true if further runs are due. The caller ensures that a pause affects either all of them or none.
@@ -415,4 +436,5 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 	miss_displaced_runs(arena, input, decision);
 	if (!decision->created_run_ms && !input->paused_ms)
 		release_waiting_run(arena, input, decision);
+	note_held_run(input, decision);
 }

@@ -171,12 +171,14 @@ const repeatControl = (schedule, run) => needsRun(run) && control(runStep(schedu
 
 const runLink = run => (results[run.id] ? link(taskAddress(run.id), timeOf(run)) : timeOf(run));
 
+const describeRepair = run => (run.repair ? `; ${run.repair}` : run.waits_for_followed && S.ignoreFollows);
+
 const openTable = (schedule, runs) =>
 	table(
 		'unsuccessful stack',
 		[
 			[S.open, 220, '', run => [mark(runMark(run)), runLink(run)]],
-			[null, 0, 'second below', run => [describeRun(run), run.waits_for_followed && S.ignoreFollows]],
+			[null, 0, 'second below', run => [describeRun(run), describeRepair(run)]],
 			[null, page.status.allow_actions ? '10%' : '40%', 'right', run => repeatControl(schedule, run)],
 		],
 		runs,

@@ -2,6 +2,7 @@
 """A user's directory in which zkq runs, and files to send from it."""
 import base64
 import io
+import json
 import os
 import pathlib
 import subprocess
@@ -80,6 +81,10 @@ class Client:
         )
         assert not schema.output_problems(done.stdout), schema.output_problems(done.stdout)
         return done
+
+    def show(self, task):
+        """Returns the JSON object of a task."""
+        return json.loads(self.zkq("show", "--json", task).stdout)["items"][0]
 
     def submit(self, *arguments):
         return self.zkq("submit", *arguments).stdout.strip()

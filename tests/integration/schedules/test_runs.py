@@ -280,7 +280,6 @@ class Runs(unittest.TestCase):
             today,
         )
         for at, tz, refusal in (
-            ("0 1,2 * * *", zone, "more than once a day.*pipeline"),
             ("02:00", "Asia/Kathmandu", "time zone"),
             ("22:00", zone, "later hours.*load@yesterday.*load@today"),
         ):

@@ -4,7 +4,6 @@
 ZKQ_TEST_RELEASES names a directory that has the source of that release in VERSION, and its build in VERSION/build.
 "sh tests/run mixed-versions" makes that directory from the Git history.
 """
-import json
 import os
 import re
 import subprocess
@@ -117,10 +116,6 @@ class Client(userdir.Client):
             cwd=self.directory,
             env=self.environment(),
         )
-
-    def show(self, task):
-        """Returns the JSON object of a task."""
-        return json.loads(self.zkq("show", "--json", task).stdout)["items"][0]
 
     def run(self, *command, **variables):
         """Runs another program in the directory, which must succeed. Returns its standard output."""

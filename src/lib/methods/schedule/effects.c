@@ -13,7 +13,7 @@
 #include "base/words.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/schedule/record.h"
-#include "lib/methods/schedule/table.h"
+#include "lib/reader/schedule_table.h"
 
 #define DAY_SECONDS 86400
 /* The fields of a schedule that are no part of its task or job. */

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "lib/methods/schedule/table.h"
+#include "lib/reader/schedule_table.h"
 
 /* The strings are in the arena of the call. */
 struct manual_run {

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "lib/handle/method.h"
-#include "lib/methods/schedule/table.h"
+#include "lib/reader/schedule_table.h"
 
 /* Checks the pairings that a change makes or alters, and blocks. old is the record that it replaces, or NULL. */
 int pairs_check_stored(struct zkq_call *call, const char *queue, const json_t *old);

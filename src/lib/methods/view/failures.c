@@ -24,12 +24,12 @@
 #include "lib/handle/connect.h"
 #include "lib/history/coverage.h"
 #include "lib/history/reach.h"
-#include "lib/methods/schedule/table.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
 #include "lib/reader/member_names.h"
 #include "lib/reader/members.h"
 #include "lib/reader/retry_key.h"
+#include "lib/reader/schedule_table.h"
 
 /* These limits keep the reply below 100 kB. */
 #define GROUPS_SHOWN 20

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * table.c: the client's view of the table of a schedule's runs.
+ * schedule_table.c: the client's view of the table of a schedule's runs.
  *
  * Only the leader writes a table, and it may lag behind the results. A client brings its own copy up to date by the
  * same rules, so that a run that a user has seen end is also shown as ended.
  */
 #include "config.h"
 
-#include "lib/methods/schedule/table.h"
+#include "lib/reader/schedule_table.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "codec/hash.h"
@@ -70,6 +71,8 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 		return error;
 
 	schedule->is_valid = true;
+	schedule->queue = arena_string(&call->arena, queue);
+	schedule->name = arena_string(&call->arena, name);
 	schedule->record = znode->record.schedule;
 	schedule->created_ms = schedule->record.created_ms ? schedule->record.created_ms : znode->stat.ctime_ms;
 	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
@@ -186,10 +189,10 @@ find_unused_key(struct zkq_call *call, const char *queue, const char *kind, cons
 /* ---- following ---- */
 
 struct followed
-schedule_as_followed(struct arena *arena, const char *setting, const struct loaded_schedule *schedule,
-    const struct waiting_tries *tries)
+schedule_as_followed(struct arena *arena, const struct loaded_schedule *follower,
+    const struct loaded_schedule *schedule, const struct waiting_tries *tries)
 {
-	const struct follows follows = follows_parse(setting);
+	const struct follows follows = follows_parse(follower->record.follows);
 
 	if (!schedule->is_valid)
 		return (struct followed){ .follows = follows };
@@ -203,7 +206,8 @@ schedule_as_followed(struct arena *arena, const char *setting, const struct load
 		if (turn->trigger != RUN_MANUAL && strcmp(turn->schedule, follows.name) == 0)
 			times[count++] = turn->at_ms;
 	}
-	return (struct followed){ follows, &schedule->table, &schedule->calendar, times, count };
+	return (struct followed){ follows, &schedule->table, &schedule->calendar, times, count, follower->queue,
+		follower->name };
 }
 
 const char *
@@ -216,4 +220,28 @@ describe_wait(struct arena *arena, const struct loaded_schedule *follower, const
 	const char *obstacle = followed_describe_obstacle(arena, followed, &follower->calendar, at_ms);
 
 	return obstacle ? arena_printf(arena, "waits for %s", obstacle) : NULL;
+}
+
+int
+explain_wait(struct zkq_call *call, const char *queue, const struct turn *turn, const char **text)
+{
+	struct loaded_schedule follower, source;
+	struct waiting_tries tries = { 0 };
+	int error = schedule_load(call, queue, turn->schedule, &follower);
+
+	*text = NULL;
+	if (error != ZKQ_OK || !follower.record.follows || turn->wait != TURN_WAIT)
+		return error;
+	error = waiting_tries_read(call, queue, &tries);
+	if (error == ZKQ_OK)
+		error = schedule_load(call, queue, follows_parse(follower.record.follows).name, &source);
+	if (error == ZKQ_OK) {
+		const struct followed followed = schedule_as_followed(&call->arena, &follower, &source, &tries);
+		const char *wait = describe_wait(&call->arena, &follower, &followed, turn->at_ms);
+		const char *repair = followed_describe_repair(&call->arena, &followed, &follower.calendar, turn->at_ms);
+
+		*text = repair ? arena_printf(&call->arena, "%s; %s", wait, repair) : wait;
+	}
+	free(tries.list);
+	return error;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * table.h: reads the tables of runs (core/time/run_table.h), and the tries that wait for their turn. A table lists
- * such a try only after the leader has released it. The functions that return an int block, and return ZKQ_OK or an
- * error of call_read().
+ * schedule_table.h: reads the tables of runs (core/time/run_table.h), and the tries that wait for their turn. A
+ * table lists such a try only after the leader has released it. The functions that return an int block, and return
+ * ZKQ_OK or an error of call_read().
  */
 #pragma once
 
@@ -18,6 +18,7 @@ int tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor 
 
 struct loaded_schedule {
 	bool is_valid; /* otherwise the other members are empty */
+	const char *queue, *name;
 	struct rec_schedule record;
 	int64_t created_ms; /* on the server clock */
 	struct calendar calendar;
@@ -59,12 +60,14 @@ void list_unfinished(const struct rec_cursor *table, const struct waiting_tries 
  */
 int find_unused_key(struct zkq_call *call, const char *queue, const char *kind, const char *subject, const char **key);
 
-/* Returns what a follower with this setting depends on. It points into arena and *schedule, the source. */
-struct followed schedule_as_followed(struct arena *arena, const char *setting, const struct loaded_schedule *schedule,
-    const struct waiting_tries *tries);
+/* Returns what a follower depends on. It points into arena and *schedule, the source. */
+struct followed schedule_as_followed(struct arena *arena, const struct loaded_schedule *follower,
+    const struct loaded_schedule *schedule, const struct waiting_tries *tries);
 /*
  * Returns a text such as "waits for the run of load for 2026-12-24 02:30", or NULL if the follower's run at at_ms does
  * not have to wait for the schedule that it follows.
  */
 const char *describe_wait(struct arena *arena, const struct loaded_schedule *follower, const struct followed *followed,
     int64_t at_ms);
+/* Sets *text to describe_wait() for the try with this turn, with the commands that end the wait if they are known. */
+int explain_wait(struct zkq_call *call, const char *queue, const struct turn *turn, const char **text);
