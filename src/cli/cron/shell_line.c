@@ -187,3 +187,13 @@ shell_line_starts_daemon(const char *command)
 {
 	return uses_program(command, "screen tmux daemon daemonize start-stop-daemon");
 }
+
+bool
+shell_line_calls_date(const char *command)
+{
+	/* The words that next_word() finds do not include those within quotes. */
+	for (const char *word = command; (word = strstr(word, "date")); word++)
+		if ((word == command || strchr(" \t(`;|&/", word[-1])) && strchr(" \t)`;|&>", word[strlen("date")]))
+			return true;
+	return false;
+}

@@ -31,3 +31,6 @@ bool shell_line_has_background(const char *command);
 
 /* Whether the command uses a program such as screen(1), which detaches processes so that nothing can wait for them. */
 bool shell_line_starts_daemon(const char *command);
+
+/* Whether the command may call date(1), also in a command substitution. */
+bool shell_line_calls_date(const char *command);
