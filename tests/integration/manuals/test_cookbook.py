@@ -13,7 +13,7 @@ import shlex
 import shutil
 import unittest
 
-from harness import SOURCE, conditions, manpages, nspawn, stories
+from harness import SOURCE, conditions, manpages, nspawn, postgres, stories
 from harness.recipes import KEY, read, recipe, split_session, tables_of, write
 from worker import test_containers
 
@@ -33,6 +33,16 @@ rm -f pid
 nohup python3 -m http.server -b 127.0.0.1 16030 </dev/null >/dev/null 2>&1 &
 echo $! >pid
 sleep 1
+"""
+
+# The hours that end on 5 October at 14:00 and on 10 October at 00:00 cannot be loaded, and a wrong total is an error.
+WAREHOUSE = """
+CREATE TABLE orders AS SELECT n AS id, timestamptz '2026-10-01 00:00Z' + n * interval '10 minutes' AS at, n AS amount
+    FROM generate_series(0, 31 * 144 - 1) AS n;
+CREATE TABLE sales (LIKE orders, CONSTRAINT broken CHECK (at NOT IN ('2026-10-05 13:00Z', '2026-10-09 23:00Z')));
+CREATE FUNCTION true_total(date) RETURNS numeric
+    RETURN (SELECT coalesce(sum(amount), 0) FROM orders WHERE (at AT TIME ZONE 'UTC')::date = $1);
+CREATE TABLE totals (day date, amount numeric, CHECK (amount = true_total(day)));
 """
 
 
@@ -111,6 +121,45 @@ class Tasks(unittest.TestCase):
             [line.split(":")[0] for line in read(site.desk.home + "/factors").splitlines()],
             list(map(str, range(2, 12))),
         )
+        # More items than members, of which the last has no newline, and fewer items than members.
+        path = site.desk.home + "/factors.yaml"
+        text = read(path)
+        for command, count in ('printf %s "$(seq 2 26)"', 25), ("seq 2 4", 3):
+            write(path, text.replace("seq 2 11", command).replace("1-8", "1-5"))
+            site.desk.output("zkq run -q factors.yaml")
+            self.assertEqual(len(set(read(site.desk.home + "/factors").splitlines())), count)
+
+    @stories.slow
+    @recipe("An incremental load")
+    def test_incremental_load(self, site):
+        """A month with two failed hours, a cancelled one and a change of leader. The database checks each total."""
+        site.workers("node07")
+        with postgres.Server(site.share("database"), site.task_user) as database:
+            site.install("psql", 'exec %s "$@"' % shlex.join(database.client))
+            database.run(WAREHOUSE)
+            site.save()
+            site.save()
+            site.run()
+            totals = site.desk.output("zkq cron run -q --date 2026-10-02..2026-11-01 total").split()
+            self.assertEqual(site.desk.bash("zkq cron run -q -w -j4 --date 2026-10-01..2026-10-12 hours")[0], 3)
+            site.desk.output("zkq queue pause default")
+            hours = site.desk.output("zkq cron run -q -j4 --date 2026-10-13..2026-11-01T00:00 hours").split()
+            site.desk.output("zkq cancel %s && zkq queue resume default" % hours[300])
+            site.desk.output("zkq wait " + hours[100])
+            site.desk.units.pop("zkq-dispatcher").kill()
+            site.desk.start("zkq-dispatcher")
+            site.desk.bash("zkq wait " + " ".join(hours))
+            site.until(lambda: database.run("SELECT count(*) FROM totals") == "27", "the complete days have totals")
+
+            database.run("ALTER TABLE sales DROP CONSTRAINT broken")
+            (command,) = re.findall(r"zkq cron run hours .*", site.desk.output("zkq cron show total"))
+            self.assertEqual(len(site.desk.output(command + " -q").split()), 3)
+            site.desk.output("zkq wait " + " ".join(totals))
+            self.assertEqual(database.run("SELECT count(*), count(DISTINCT day) FROM totals"), "31|31")
+
+            watermark = site.take()
+            database.run("DELETE FROM sales WHERE id > 1000", watermark, watermark)
+            self.assertEqual(database.run("SELECT (SELECT count(*) FROM sales) = count(*) FROM orders"), "t")
 
     @recipe("A nightly backup with an alert")
     def test_backup(self, site):
