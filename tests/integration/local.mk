@@ -134,7 +134,12 @@ EXTRA_DIST += \
 	%D%/harness/workday.py \
 	%D%/harness/zkserver.py \
 	%D%/http_api/__init__.py \
+	%D%/http_api/clients/Check.java \
+	%D%/http_api/clients/check.go \
+	%D%/http_api/clients/go.mod \
+	%D%/http_api/generators.py \
 	%D%/http_api/test_access.py \
+	%D%/http_api/test_generated_clients.py \
 	%D%/http_api/test_openapi.py \
 	%D%/http_api/test_proxies.py \
 	%D%/http_api/test_remote_client.py \
@@ -163,6 +168,7 @@ EXTRA_DIST += \
 	%D%/jobs/test_stage_names.py \
 	%D%/library/__init__.py \
 	%D%/library/test_c_programs.py \
+	%D%/library/test_curator.py \
 	%D%/library/test_external_clients.py \
 	%D%/library/test_methods.py \
 	%D%/library/test_views.py \

@@ -40,6 +40,16 @@ class Inbox(unittest.TestCase):
             self.assertEqual(cluster.children(QUEUE + "/inbox"), [])
             cluster.judge(ids)
 
+    def test_shard_of_a_name(self):
+        shards = {"order-481516": "x", "3f1c9d2e-7a4b-4c1d-9e8f-ab2345678901": "2345678", "2345678901t": "x"}
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            for name, shard in shards.items():
+                put(cluster, {"noop": True}, name, False)
+                path = "%s/moved/%s/%s" % (QUEUE, shard, name)
+                cluster.wait(lambda path=path: cluster.record(path), 20, path)
+
     def test_unknown_field_is_refused(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

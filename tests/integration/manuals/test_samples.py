@@ -69,6 +69,7 @@ OWN_QUEUES = {"zkq-runbooks.7": "data", "zkq-sharing.7": "render,etl,reports"}
 READERS = ("curl ", "zcat ", "zkq status last", "zkq explain ", "zkq queue list")
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; install/test_units.py and install/test_packages.py do it"
+GENERATED = "needs OpenAPI Generator; http_api/test_generated_clients.py runs it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sh etc/quickstart"): BUILD,
     ("README.md", "sudo apt install"): ETC,
@@ -78,6 +79,10 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-show.1", "Process "): "one line of the output; worker/test_measuring.py checks it",
     ("zkq-http.7", "curl ... |"): "part of a script; test_cookbook.py runs it with the recipe for CI",
     ("zkq-http.7", 'curl -H "Authorization: Bearer $(cat'): "needs a users file; test_cookbook.py uses this route",
+    ("zkq-http.7", "curl -fsSO "): GENERATED,
+    ("zkq-http.7", "java -jar "): GENERATED,
+    ("zkq-http.7", "import java."): GENERATED,
+    ("zkq-http.7", "$ java "): GENERATED,
     ("zkq-http.7", '{"script":'): "a request body; http_api/test_routes.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
     ("zkq-web.1", "$ ssh "): "needs an SSH server",
@@ -114,6 +119,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-users.7", ""): "needs systemd and nginx; install/test_packages.py and http_api/test_proxies.py follow it",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
     ("zkq-workflows.7", ""): "needs the workflow tools; the tests in workflows/ run these examples",
+    ("zkq-znodes.7", "var curator"): "needs Curator; library/test_curator.py runs it",
     ("zkq.conf.5", "setting = value"): NOTATION,
 }
 
