@@ -141,6 +141,7 @@ EXTRA_DIST += \
 	%D%/http_api/test_access.py \
 	%D%/http_api/test_generated_clients.py \
 	%D%/http_api/test_openapi.py \
+	%D%/http_api/test_pages.py \
 	%D%/http_api/test_proxies.py \
 	%D%/http_api/test_remote_client.py \
 	%D%/http_api/test_routes.py \

@@ -126,6 +126,39 @@ add_queue(struct candidates *candidates, const struct queue *queue)
 	free(segments);
 }
 
+static int
+compare_ids(const void *a, const void *b)
+{
+	const struct task *one = ((const struct candidate *)a)->task, *other = ((const struct candidate *)b)->task;
+	const struct task_id first = task_id_of(one->segment->queue->name, one->segment->seg, one->token);
+	const struct task_id second = task_id_of(other->segment->queue->name, other->segment->seg, other->token);
+
+	return filter_compare_ids(&first, &second);
+}
+
+/* Visits the tasks in the order of their ids, and stops at the segment that fills the page. */
+static void
+add_by_id(struct candidates *candidates, const struct queue *queue)
+{
+	const struct task_list *list = candidates->list;
+	const struct segment **segments = sorted_segments(queue);
+
+	candidates->certain = 0; /* the queues come in another order than their ids */
+	for (size_t i = 0; i < HASH_COUNT(queue->segments) && (!list->max || candidates->certain < list->max); i++) {
+		struct candidate *tasks = xcalloc(segments[i]->task_count + 1, sizeof *tasks);
+		size_t count = 0;
+
+		for (uint32_t k = 0; k < segments[i]->task_count; k++)
+			if (may_match(&list->filter, segments[i]->tasks[k]))
+				tasks[count++].task = segments[i]->tasks[k];
+		qsort(tasks, count, sizeof *tasks, compare_ids);
+		for (size_t k = 0; k < count; k++)
+			add_candidate(candidates, tasks[k].task);
+		free(tasks);
+	}
+	free(segments);
+}
+
 /* Iterates over the tasks of one queue, the newest first. */
 struct queue_cursor {
 	const struct segment **segments; /* from sorted_segments() */
@@ -384,6 +417,13 @@ list_page(struct candidates *candidates, int first)
 	return error;
 }
 
+/* Unlike other lists, a page does not count the tasks beyond its limit. */
+static bool
+is_page_full(const struct task_list *list)
+{
+	return list->filter.after_id && list->max && list->listed >= list->max;
+}
+
 static int
 list_candidates(struct candidates *candidates)
 {
@@ -391,7 +431,8 @@ list_candidates(struct candidates *candidates)
 
 	if (candidates->count)
 		observer_evaluate(candidates->list->snapshot.observer, find_reasons, candidates);
-	for (int first = 0; error == ZKQ_OK && first < candidates->count; first += PAGE_TASKS)
+	for (int first = 0; error == ZKQ_OK && first < candidates->count && !is_page_full(candidates->list);
+	     first += PAGE_TASKS)
 		error = list_page(candidates, first);
 	free(candidates->items);
 	return error;
@@ -406,7 +447,9 @@ list_live_tasks(struct task_list *list, const struct queue *const *queues)
 		add_newest_first(&candidates, queues);
 	else
 		for (; *queues; queues++)
-			add_queue(&candidates, *queues);
+			(list->filter.after_id ? add_by_id : add_queue)(&candidates, *queues);
+	if (list->filter.after_id && candidates.count > 0)
+		qsort(candidates.items, (size_t)candidates.count, sizeof *candidates.items, compare_ids);
 	return list_candidates(&candidates);
 }
 

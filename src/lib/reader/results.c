@@ -80,6 +80,8 @@ struct parent {
 struct scan {
 	struct result_search *search;
 	struct summary_set **sets; /* those of the handle, or private ones */
+	struct task_id *segments;  /* SEARCH_BY_ID lists them one at a time; their tokens are empty */
+	int segment_count, segment_room;
 	struct parent *parents;
 	int parent_count, parent_room;
 	struct candidate *candidates;
@@ -304,7 +306,12 @@ on_listing(void *context, const struct zk_reply *reply)
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
-		if (child->kind != NODE_FOREIGN && filter_allows_id(search->filter, child->queue, child->seg, NULL))
+		if (child->kind == NODE_FOREIGN || !filter_allows_id(search->filter, child->queue, child->seg, NULL))
+			continue;
+		if (search->kind == SEARCH_BY_ID)
+			*(struct task_id *)array_add(&scan->segments, &scan->segment_count, &scan->segment_room,
+			    sizeof *scan->segments) = task_id_of(child->queue, child->seg, "");
+		else
 			plan_list(&search->call->plan, 0, 0, *child, false);
 	}
 }
@@ -541,6 +548,18 @@ compare_as_stored(const void *a, const void *b)
 	return compare_creation(one, other);
 }
 
+static int
+compare_ids(const void *a, const void *b)
+{
+	return filter_compare_ids(a, b);
+}
+
+static int
+compare_matches_by_id(const void *a, const void *b)
+{
+	return filter_compare_ids(&((const struct found_result *)a)->id, &((const struct found_result *)b)->id);
+}
+
 /* Passes on the first count matches, and removes them. */
 static int
 pass_page(struct scan *scan, int count)
@@ -590,7 +609,8 @@ pass_matches(struct scan *scan, int64_t since_ms)
 		qsort_r(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_newest_first,
 		    scan->search);
 	else
-		qsort(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_as_stored);
+		qsort(scan->matches, (size_t)scan->match_count, sizeof *scan->matches,
+		    scan->search->kind == SEARCH_BY_ID ? compare_matches_by_id : compare_as_stored);
 	while (error == ZKQ_OK && ready && scan->search->wanted) {
 		const int count = (int)MIN(MIN(ready, PAGE_MAX), scan->search->wanted);
 
@@ -651,6 +671,54 @@ search_parents(struct scan *scan)
 	return error;
 }
 
+static int
+compare_tokens(const void *a, const void *b)
+{
+	return strverscmp(((const struct candidate *)a)->token, ((const struct candidate *)b)->token);
+}
+
+/* Reads the candidates of a parent in the order of their ids, in slices that grow while too few of them match. */
+static int
+search_slices(struct scan *scan, const struct parent *parent)
+{
+	struct result_search *search = scan->search;
+	struct parent slice = *parent;
+	const int end = parent->first + parent->count;
+	int error = ZKQ_OK;
+
+	qsort(scan->candidates + parent->first, (size_t)parent->count, sizeof *scan->candidates, compare_tokens);
+	for (; error == ZKQ_OK && search->wanted > 0 && slice.first < end; slice.first += slice.count) {
+		slice.count = (int)MIN(end - slice.first, MAX(search->wanted, search->examined - search->matching));
+		visit_parent(scan, &slice);
+		error = call_read(search->call, on_result, scan);
+		if (error == ZKQ_OK)
+			error = pass_matches(scan, INT64_MIN);
+	}
+	return error;
+}
+
+static int
+search_by_id(struct scan *scan)
+{
+	struct result_search *search = scan->search;
+	int error = list_parents(scan);
+
+	if (scan->segment_count > 0)
+		qsort(scan->segments, (size_t)scan->segment_count, sizeof *scan->segments, compare_ids);
+	for (int i = 0; error == ZKQ_OK && search->wanted > 0 && i < scan->segment_count; i++) {
+		const struct task_id *segment = &scan->segments[i];
+		const int index = scan->parent_count;
+
+		plan_list(&search->call->plan, 0, 0, node_of_segment(NODE_DONE_SEG, segment->queue, segment->seg),
+		    false);
+		error = call_read(search->call, on_listing, scan);
+		if (error == ZKQ_OK && index < scan->parent_count &&
+		    scan->parents[index].changed_zxid > scan->too_old_zxid)
+			error = search_slices(scan, &scan->parents[index]);
+	}
+	return error;
+}
+
 static void
 free_scan(struct scan *scan)
 {
@@ -664,6 +732,7 @@ free_scan(struct scan *scan)
 	free(scan->matches);
 	free(scan->candidates);
 	free(scan->parents);
+	free(scan->segments);
 }
 
 int
@@ -680,7 +749,7 @@ search_results(struct result_search *search)
 
 	assert(search->wanted >= 0 && search->budget >= 0);
 	call->handle->free_summaries = free_summaries;
-	const int error = search_parents(&scan);
+	const int error = search->kind == SEARCH_BY_ID ? search_by_id(&scan) : search_parents(&scan);
 
 	/* The next round of a watch continues the search. */
 	if (search->budget == 0 && search->unexamined > 0)

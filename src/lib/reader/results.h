@@ -36,7 +36,8 @@ struct found_result {
 enum search_kind {
 	SEARCH_NEWEST_FIRST, /* by the time of their end, across all queues */
 	SEARCH_AS_STORED,    /* by queue, segment and time */
-	SEARCH_FAILURES,     /* labelled results other than skipped ones, in no order */
+	SEARCH_BY_ID,    /* as by filter_compare_ids(); it reads little more than it passes on, and counts no others */
+	SEARCH_FAILURES, /* labelled results other than skipped ones, in no order */
 };
 
 /*

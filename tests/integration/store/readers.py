@@ -46,7 +46,7 @@ FIRST_PAGES = """/ /jobs /schedules /workers /failures /failures?since=all /usag
 EXEMPT_PARAMETERS = {
     "have their own questions": "history id ids scope",
     "limit the time or the effort": "max_examined max_files read_ahead timeout_seconds wait wait_seconds",
-    "choose a part of the same answer": "cursor fields first last offset totals_up_to",
+    "choose a part of the same answer": "after_id cursor fields first last offset totals_up_to",
     "choose a part of the output or files of one task": "attempt find first_line from lines path resume task",
     "do not concern ended tasks": "follows sha256 upcoming",
     "are covered by the table of zkq status": "problems",
