@@ -7,7 +7,7 @@ import unittest
 
 from harness import stories
 from harness.httpclient import Web
-from workflows import test_snakemake
+from workflows import tools
 
 PROLOGUE = """\
 import os, sys, threading, time, zkq
@@ -24,7 +24,7 @@ def pause_before_download():
 
 
 @unittest.skipUnless(importlib.util.find_spec("cloudpickle"), "python3-cloudpickle is missing")
-class Executor(test_snakemake.Workflow):
+class Executor(tools.Workflow):
     def start_program(self, source, *arguments):
         self.environment.update(PYTHONPATH=stories.OPTIONS.build + "/python")
         self.write("main.py", PROLOGUE + textwrap.dedent(source))
