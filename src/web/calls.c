@@ -13,7 +13,6 @@
 #include "base/conf.h"
 #include "base/message.h"
 #include "core/util/alloc.h"
-#include "core/util/json_scan.h"
 #include "web/access.h"
 #include "web/handlers.h"
 #include "web/request.h"
@@ -30,10 +29,8 @@ build_request(struct draft *draft)
 		return draft_fail(draft, "NotFound", "%.80s: no such method", draft->method);
 	if (message_find(draft->body, draft->body_len, &message) != draft->body_len || message.kind != MESSAGE_CALL)
 		return draft_fail(draft, "Usage", "this route is for libzkq; use POST /v1/%s", draft->method);
-	/* The body may be far larger than --max-body, so its memory is limited before it is parsed. */
-	if (json_scan_memory(message.json, message.json_len) > settings.max_expanded / 2)
-		return draft_fail(draft, "TooLarge",
-		    "the request has too many values for zkq-web; split it, or raise the server's --max-body");
+	if (!draft_check_json(draft, message.json, message.json_len))
+		return false;
 	draft->request = message_parse(&message);
 	return draft->request ? request_prepare(draft) : draft_fail(draft, "Usage", "the request is not a JSON object");
 }

@@ -15,6 +15,7 @@
 #include <utlist.h>
 
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 #include "io/loop.h"
 #include "io/thread_call.h"
 #include "web/routes.h"
@@ -42,6 +43,14 @@ draft_fail(struct draft *draft, const char *code, const char *format, ...)
 	draft->error_message = xvasprintf(format, list);
 	va_end(list);
 	return false;
+}
+
+bool
+draft_check_json(struct draft *draft, const char *text, size_t len)
+{
+	return json_scan_memory(text, len) <= settings.max_expanded / 2 ||
+	    draft_fail(draft, "TooLarge",
+		"the request has too many values for zkq-web; split it, or raise the server's --max-body");
 }
 
 bool

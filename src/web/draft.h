@@ -51,6 +51,8 @@ void draft_start(struct exchange *exchange, draft_build_fn *build, draft_done_fn
 
 /* Records the error for exchange_fail(). code must be static. Returns false. */
 bool draft_fail(struct draft *draft, const char *code, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Call this before parsing JSON that may be far larger than --max-body. Fails if it would take too much memory. */
+bool draft_check_json(struct draft *draft, const char *text, size_t len);
 /*
  * Counts bytes of memory that the request has gained. Call it for each task. Fails if the draft has taken too much
  * memory or CPU time, or if its client has gone.

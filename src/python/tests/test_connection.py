@@ -97,8 +97,16 @@ def test_link_of_the_console_is_a_url_with_a_key(cluster, monkeypatch):
 
 
 def test_body_too_large_for_the_server(cluster):
+    client = zkq.Client(cluster.url)
     with pytest.raises(zkq.TooLarge, match="max-body"):
-        zkq.Client(cluster.url).map(["true"], ["x" * 1000] * 20_000)
+        client.map(["true"], ["x" * 1000] * 40_000)
+    with pytest.raises(zkq.TooLarge, match="too many values"):
+        client.call("job.submit", job={"tasks": [{}] * 1_000_000})
+
+
+def test_job_may_exceed_the_body_of_other_requests(client):
+    job = client.map(["true"], [f"{number:01000}" for number in range(1200)], hold=True)
+    assert job.size == 1200
 
 
 def test_http_needs_neither_libzkq_nor_cloudpickle(script, cluster, monkeypatch):
