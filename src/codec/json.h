@@ -108,6 +108,7 @@ struct task_spec {
 	const char *lineage;    /* a JSON object with what retries need (PROTOCOL.md); NULL = none */
 	bool is_listed;         /* from the lineage: the task is a stage in a list, and has no label */
 	bool has_only_scripts;  /* from the lineage: all its files are scripts, which the user has not named */
+	bool runs_calls;        /* from the lineage: the task is a batch of the Python executor */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
 	const char *removed_workers;

@@ -32,7 +32,7 @@ read_names(struct reader *reader, void *record)
 
 static const struct field left_fields[] = { FIELD(left_files, "count", count), OWN(write_names, read_names),
 	FIELD(left_files, "directory", directory), SECONDS(left_files, "keep_seconds", keep_ms),
-	FIELD(left_files, "stage", stage), FIELD(left_files, "script", is_script),
+	FIELD(left_files, "stage", stage), FIELD(left_files, "script", is_script), FIELD(left_files, "call", is_call),
 	FIELD(left_files, "has_cwd", has_cwd), FIELD(left_files, "members", members),
 	FIELD(left_files, "member", member), FIELD(left_files, "worker", worker), END };
 

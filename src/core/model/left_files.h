@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * left_files.h: what is recorded about the files that a successful task has left in its scratch directory, although it
- * has named no files. See "Left files" in PROTOCOL.md.
+ * has named no files, or that calls of the Python executor have left. See "Left files" in PROTOCOL.md.
  */
 #pragma once
 
@@ -14,6 +14,8 @@
 #define LEFT_NAMES_MAX 5
 #define LEFT_NAME_SIZE 128  /* a longer name is truncated */
 #define LEFT_UNSEARCHED "." /* the only name if the scratch directory could not be searched */
+/* The directory in the scratch directory in which the Python executor collects the files that its calls have left. */
+#define LEFT_BY_CALLS ".zkq-left"
 
 /* A part of a result. The strings are borrowed UTF-8. */
 struct left_files {
@@ -23,7 +25,7 @@ struct left_files {
 	int64_t keep_ms;                   /* with directory: for how long at most */
 	/* These select the remedies: */
 	const char *stage; /* the label of the task, "" for a stage without one, or NULL if it is no stage */
-	bool is_script, has_cwd;
+	bool is_script, is_call, has_cwd;
 	/* In the result of a job, all the above is about the first of the members that have left files. */
 	int members;
 	const char *member, *worker; /* its id and its worker; each may be NULL */

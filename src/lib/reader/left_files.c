@@ -32,6 +32,8 @@ format_subject(struct arena *arena, const struct left_files *left)
 		return arena_printf(arena, "stage %s", left->stage);
 	if (left->member)
 		return left->member;
+	if (left->is_call)
+		return "a Python call";
 	return left->is_script ? "the script" : "the stage";
 }
 
@@ -69,6 +71,8 @@ format_remedies(struct arena *arena, const struct left_files *left)
 	const char *discard = "to discard such files, add --exclude=GLOB";
 	const char *stay = "to run the original script in its own place, use -- env /ABSOLUTE/PATH";
 
+	if (left->is_call)
+		return "to get such files back, use Executor(returns=GLOB); to discard them, use Executor(exclude=GLOB)";
 	if (left->stage) {
 		keep = "to pass such files on or get them back, add \"return: GLOB\" to this stage; ";
 		discard = "to discard such files, add \"exclude: GLOB\" to this stage only";

@@ -96,7 +96,7 @@ enum transfer_fd {
 /* The beginning of a request. The archive follows, and then the strings of enum request_string, each with a NUL. */
 struct transfer_request {
 	enum transfer_kind kind;
-	bool has_fd[TRANSFER_FDS], is_reused, finds_left;
+	bool has_fd[TRANSFER_FDS], is_reused, finds_left, runs_calls;
 	mode_t umask;
 	uint64_t memory_bytes; /* the limit of the helper, which is that of the task; 0 = none */
 	size_t archive_len, pattern_count, send_each_count, share_count, excluded_count;

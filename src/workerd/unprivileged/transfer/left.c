@@ -138,3 +138,26 @@ left_find(const char *directory, const char *script, const struct manifest *give
 	json_decref(search.excluded);
 	free(search.script);
 }
+
+void
+left_find_of_calls(const char *directory, struct left_report *report)
+{
+	char *collected = xasprintf("%s/" LEFT_BY_CALLS, directory);
+
+	left_find(collected, "", &(struct manifest){ 0 }, (char *const[]){ NULL }, report);
+	free(collected);
+	if (report->count == 0)
+		return;
+	chmod(directory, S_IRWXU);
+	DIR *entries = directory_list(AT_FDCWD, directory);
+
+	if (!entries)
+		return;
+	for (const struct dirent *child; (child = readdir(entries));) {
+		const char *name = child->d_name;
+
+		if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, LEFT_BY_CALLS) != 0)
+			remove_entry(&(struct search){ .top = directory }, dirfd(entries), name, name);
+	}
+	closedir(entries);
+}

@@ -277,6 +277,7 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		.id = attempt->id,
 		.patterns = patterns,
 		.finds_left = finds_left,
+		.runs_calls = attempt->spec.runs_calls,
 		.script = finds_left ? left_check_script(attempt) : NULL,
 		.excluded = finds_left ? attempt->spec.excluded : NULL,
 		.output_files = { reads_output ? attempt->output_files[0] : NULL,

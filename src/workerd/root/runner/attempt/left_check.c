@@ -28,6 +28,9 @@ names_no_files(const struct attempt *attempt)
 bool
 left_check_applies(const struct attempt *attempt)
 {
+	/* A batch fails if any call raises an exception, but its other calls are not repeated. */
+	if (attempt->spec.runs_calls)
+		return attempt->directory != NULL;
 	return attempt->outcome.state == STATE_DONE && attempt->directory &&
 	    (task_starts_empty(&attempt->spec) || names_no_files(attempt));
 }
@@ -82,7 +85,8 @@ left_check_take_report(struct attempt *attempt, const struct transfer_report *re
 
 	if (!left_check_applies(attempt))
 		return;
-	if (report->files.status != MANIFEST_OK) {
+	/* For calls, this status is that of returning their values, and its failure is reported as such. */
+	if (report->files.status != MANIFEST_OK && !spec->runs_calls) {
 		log_warning("task %s: cannot search for the files that it has left: %s", attempt->id,
 		    report->files.message);
 		found = &unsearched;
@@ -91,9 +95,10 @@ left_check_take_report(struct attempt *attempt, const struct transfer_report *re
 		return;
 	struct left_files *left = arena_alloc(&attempt->arena, sizeof *left);
 
-	*left = (struct left_files){
-		.count = found->count, .is_script = spec->script || spec->has_only_scripts, .has_cwd = spec->cwd
-	};
+	*left = (struct left_files){ .count = found->count,
+		.is_script = spec->script || spec->has_only_scripts,
+		.is_call = spec->runs_calls,
+		.has_cwd = spec->cwd };
 	for (int i = 0; i < LEFT_NAMES_MAX && found->names[i][0]; i++)
 		left->names[i] = copy_name(attempt, found->names[i]);
 	if (task_is_stage(spec))
@@ -113,8 +118,8 @@ left_check_finish(struct attempt *attempt)
 	const struct left_directory *kept = attempt->directory->left;
 	struct left_files *left = left_files_copy(&attempt->arena, attempt->outcome.left_files);
 
-	left->directory =
-	    arena_printf(&attempt->arena, "%s/" LEFT_DIRECTORY "/%s", attempt->host->scratch_path, kept->name);
+	left->directory = arena_printf(&attempt->arena, "%s/" LEFT_DIRECTORY "/%s%s", attempt->host->scratch_path,
+	    kept->name, left->is_call ? "/" LEFT_BY_CALLS : "");
 	left->keep_ms = kept->keep_s * 1000;
 	attempt->outcome.left_files = left;
 	left_directories_trim();

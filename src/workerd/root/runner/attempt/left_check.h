@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * left_check.h: makes sure that no file is discarded in silence if the user has named no files. That is the case for a
- * stage without files or a working directory, and for a task that is sent nothing but scripts.
+ * stage without files or a working directory, and for a task that is sent nothing but scripts. It also keeps
+ * the files that calls of the Python executor have left.
  *
  * After a success, a transfer searches the scratch directory (unprivileged/transfer/left.h). If it finds files or
  * fails, the attempt's I/O thread keeps the directory (left_directories.h), and the outcome records its place.

@@ -327,6 +327,7 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	request.kind = conf->kind;
 	request.is_reused = conf->is_reused;
 	request.finds_left = conf->finds_left;
+	request.runs_calls = conf->runs_calls;
 	request.umask = conf->umask;
 	request.memory_bytes = conf->confinement->memory_bytes;
 	request.archive_len = conf->archive_len;

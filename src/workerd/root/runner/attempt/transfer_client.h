@@ -44,6 +44,7 @@ struct transfer_conf {
 	const char *id;                /* of the task */
 	const char *scratch_directory; /* the one to restore */
 	const char *output_files[2];   /* each may be NULL */
+	bool runs_calls;               /* with finds_left: search only LEFT_BY_CALLS */
 	bool finds_left;               /* search scratch_directory for left files, with the next two; see left.h */
 	const char *script;
 	const char *const *excluded;
