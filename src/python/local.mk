@@ -6,6 +6,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_async.py \
 	%D%/zkq/_batch.py \
 	%D%/zkq/_client.py \
+	%D%/zkq/_dask_scheduler.py \
 	%D%/zkq/_dask_worker.py \
 	%D%/zkq/_defaults.py \
 	%D%/zkq/_definition.py \
@@ -32,6 +33,8 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_schedule.py \
 	%D%/zkq/_script.py \
 	%D%/zkq/_stages.py \
+	%D%/zkq/_state.py \
+	%D%/zkq/_streams.py \
 	%D%/zkq/_task.py \
 	%D%/zkq/_tracker.py \
 	%D%/zkq/_transfer.py \

@@ -144,6 +144,23 @@ def test_global_generator_of_numpy_is_fresh(cluster):
         assert len({future.result() for future in [executor.submit(lambda: normal()) for _ in range(20)]}) == 20
 
 
+def test_generators_of_numpy_give_each_call_its_own_numbers(script):
+    source = """
+        import numpy as np, zkq
+        MODERN, OTHER = np.random.default_rng(1), np.random.Generator(np.random.Philox(2))
+        LEGACY, MIXED = np.random.RandomState(3), np.random.RandomState(np.random.PCG64(4))
+        def draw(_):
+            child = MODERN.spawn(1)[0]
+            return [generator.normal() for generator in (np.random, MODERN, child, OTHER, LEGACY, MIXED)]
+        def run(**options):
+            with zkq.Executor(initializer=np.random.seed, initargs=[0]) as executor:
+                return sum(executor.map(draw, range(3), **options), [])
+        values = run(chunksize=1)
+        assert values == run(chunksize=3) and len(set(values)) == 18
+        """
+    assert script(source).communicate() == ("", "")
+
+
 def test_dataclass_with_slots(cluster):
     @dataclasses.dataclass(slots=True)
     class Point:

@@ -5,6 +5,7 @@ import concurrent.futures
 import functools
 import math
 import os
+import pathlib
 import pickle
 import re
 import signal
@@ -22,9 +23,9 @@ MIB = 1 << 20
 
 
 def make_planner(count, may_batch=True, key="f", calls_max=_batch.BATCH_CALLS_MAX):
-    planner, function = _batch.Planner(may_batch, calls_max), _batch.Function("f", key, b"", None, None, None, 0)
+    planner, function = _batch.Planner(may_batch, calls_max), _batch.Function("f", key, b"", None, None, None, 0, 0)
     planner.capacity = 2
-    packed = _payload.Pickled(1, (), ()), None
+    packed = _payload.Pickled(1, (), ()), None, None
     planner.held += (_batch.Call(function, lambda: packed, (), key, number) for number in range(count))
     return planner
 
@@ -140,6 +141,25 @@ def test_retries_apply_to_each_call(together, retries):
     options = {"retries": retries, "retry_delay": 0.01} if retries else {}
     (bad, good), count_runs = together(lambda: {}[os.environ["ZKQ_ATTEMPT"]], lambda: 1, **options)
     assert (bad.exception().args, good.result(), count_runs()) == ((str(retries + 1),), 1, [retries + 1, 1])
+
+
+@pytest.mark.parametrize("ending", ["exception", "crash"])
+def test_left_files_fail_only_their_calls(together, tmp_path, ending):
+    def write(name, text):
+        return lambda: pathlib.Path(name).write_text(text)
+
+    last = {"exception": lambda: 1 / 0, "crash": lambda: os._exit(1)}[ending]
+    calls = write("a.log", "1"), write("result", "2"), write("sent", "3"), write("empty", ""), last
+    futures, count_runs = together(*calls, exclude="*.log", files={"sent": "old"})
+    assert [futures[0].result(), futures[3].result()] == [1, 0] and count_runs()[:4] == [1] * 4
+    assert ": result;" in str(futures[1].exception()) and ": sent;" in str(futures[2].exception())
+    assert not isinstance(futures[4].exception(), zkq.RemoteError)
+    kept = pathlib.Path(futures[1].task.left_files["directory"])
+    assert {path.name: path.read_text() for path in kept.iterdir() if path.name != "empty"} == {
+        "result": "2",
+        "sent": "3",
+    }
+    assert os.listdir(kept.parent) == [kept.name]
 
 
 def test_output_belongs_to_each_call(together):

@@ -342,3 +342,198 @@ def test_same_as_the_process_pool(cluster, tmp_path, seed):
         if failure and actual["values"] == "[]" and errors and all(re.search(failure, error) for error in errors):
             continue
         assert actual == expected or failure == ".*", description
+
+
+# ---- state that outlasts a call ----
+
+
+class Case(NamedTuple):
+    """A program whose calls change their process. Its result does not depend on how the calls are distributed."""
+
+    script: str  # defines work(item), and perhaps prepare(), which becomes the initializer
+    module: str = ""  # the text of lib.py
+    items: str = "[1, 2, 2, 3] * 25"
+    result: str = "values"
+
+
+DRAWS = {"result": "len(set(values))", "items": "range(4)"}
+STATES = {
+    "variable describes the initializer's table": Case(
+        """
+        def prepare():
+            global current, table
+            current, table = 1, {"rate": 10}
+        def work(item):
+            global current
+            if item != current:
+                current, table["rate"] = item, 10 * item
+            return table["rate"]
+        """
+    ),
+    "flag and class attribute": Case(
+        """
+        is_loaded = False
+        class Model:
+            weights = None
+        def prepare():
+            assert Model.weights is None
+        def work(item):
+            global is_loaded
+            if not is_loaded:
+                is_loaded, Model.weights = True, [10]
+            return Model.weights[0] * item
+        """
+    ),
+    "variable describes a module": Case(
+        """
+        import lib
+        current = 1
+        def work(item):
+            global current
+            if item != current:
+                current = lib.SETTINGS["rate"] = item
+            return lib.get_rate()
+        """,
+        "SETTINGS = {}\nSETTINGS['rate'] = 1\ndef get_rate(): return SETTINGS['rate']",
+    ),
+    "item sees an assignment": Case(
+        """
+        import math
+        transform = math.floor
+        class Item:
+            def apply(self):
+                return transform(2.5)
+        def work(item):
+            global transform
+            transform = math.ceil
+            return item.apply()
+        """,
+        items="[Item() for _ in range(40)]",
+    ),
+    "variables and defaults keep their identity": Case(
+        """
+        MISSING, TABLE = [], {}
+        VIEW = {"table": TABLE}
+        def prepare():
+            TABLE["ready"] = True
+        def work(item, default=MISSING):
+            TABLE["item"] = item
+            return default is MISSING, VIEW["table"]["item"], VIEW["table"]["ready"]
+        """
+    ),
+    "argument is a copy of a variable": Case(
+        """
+        ROWS = [[1], [2]]
+        def work(row):
+            row.append(0)
+            return row, [len(row) for row in ROWS]
+        """,
+        items="ROWS * 20",
+    ),
+    "alternating functions": Case(
+        """
+        MISSING, TABLE, current = [], {"rate": 10}, 1
+        def convert(item, default=MISSING):
+            global current
+            if item != current:
+                current, TABLE["rate"] = item, 10 * item
+            return TABLE["rate"], default is MISSING
+        def check(item, default=MISSING):
+            return TABLE["rate"] == 10 * current, default is MISSING
+        def work(pair):
+            return pair[0](pair[1])
+        """,
+        items="[(function, item) for item in [1, 2, 3] * 20 for function in (convert, check, abs)]",
+    ),
+    "seed in the initializer": Case(
+        "import random\ndef prepare(): random.seed(0)\ndef work(_): return random.random()", **DRAWS
+    ),
+    "seed in a module": Case(
+        "import lib\ndef work(_): return lib.random.random()", "import random\nrandom.seed(0)", **DRAWS
+    ),
+    "seeds in a module that the call imports": Case(
+        "def work(_):\n    import lib\n    return lib.random.random(), lib.OWN.random(), lib.CONSTANT",
+        "import random\nrandom.seed(0)\nOWN, CONSTANT = random.Random(1), random.random()",
+        items="range(4)",
+        result="[len(set(column)) for column in zip(*values)]",
+    ),
+    "generators in the script": Case(
+        """
+        import random
+        class Noise:
+            shared = random.Random(1)
+            def __init__(self):
+                self.own = random.Random()
+        UNSEEDED, NOISE, STATE, draw = random.Random(), Noise(), {}, random.Random().random
+        def prepare():
+            STATE["generator"] = random.Random(2)
+        def work(_):
+            return UNSEEDED.random(), NOISE.own.random(), Noise.shared.random(), STATE["generator"].random(), draw()
+        """,
+        items="range(4)",
+        result="[len(set(column)) for column in zip(*values)]",
+    ),
+    "streams that the program selects": Case(
+        """
+        import random
+        STREAMS = [random.Random(number) for number in range(40)]
+        def work(item):
+            random.seed(item[0])
+            import lib
+            return random.random(), STREAMS[item[0]].random(), item[1].random()
+        """,
+        "import random",
+        items="[(number, random.Random(number)) for number in range(40)]",
+    ),
+}
+STATE_PROGRAM = """
+import concurrent.futures, json, multiprocessing, zkq
+{script}
+
+def run(executor, uses_map):
+    with executor:
+        if uses_map:
+            values = list(executor.map(work, {items}))
+        else:
+            values = [future.result() for future in [executor.submit(work, item) for item in {items}]]
+    return repr({result})
+
+options = dict(max_workers=1, initializer=globals().get("prepare"))
+expected = run(concurrent.futures.ProcessPoolExecutor(mp_context=multiprocessing.get_context("fork"), **options), True)
+# Many calls share processes, which shows a reset. A few calls get one each, which shows repeated random numbers.
+options["max_tasks_per_child"] = 1 if len({items}) < 10 else None
+actual = [run(zkq.Executor(**options), uses_map) for uses_map in (False, True)]
+print(json.dumps([expected, actual]))
+"""
+
+
+@pytest.mark.parametrize("case", STATES.values(), ids=list(STATES))
+def test_state_as_in_a_worker_of_the_process_pool(script, tmp_path, case):
+    (tmp_path / "lib.py").write_text(case.module)
+    program = STATE_PROGRAM.format(**case._replace(script=textwrap.dedent(case.script))._asdict())
+    output, errors = script(program).communicate()
+    assert output, errors
+    expected, actual = json.loads(output)
+    assert set(actual) == {expected}
+
+
+def test_written_file_survives_as_with_the_process_pool(script, tmp_path):
+    source = """
+        import concurrent.futures, multiprocessing, os, pathlib, subprocess, zkq
+        def save():
+            os.mkdir("out")
+            pathlib.Path("out/result.csv").write_text("42")
+        def list_files():
+            return {str(path): path.read_text() for path in pathlib.Path().rglob("*") if path.is_file()}
+        os.mkdir("pool"), os.mkdir("executor"), os.chdir("pool")
+        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+            pool.submit(save).result()
+        expected, _ = list_files(), os.chdir("../executor")
+        message = str(zkq.Executor().submit(save).exception())
+        assert "has left files in its scratch directory: out/result.csv;" in message, message
+        subprocess.run(message.partition("to fetch them: ")[2], shell=True, check=True)
+        assert list_files() == expected == {"out/result.csv": "42"}, list_files()
+        """
+    process = script(source)
+    errors = process.communicate()[1]
+    assert process.returncode == 0, errors

@@ -622,12 +622,131 @@ def test_files_that_a_call_writes(cluster, tmp_path, recwarn):
     with zkq.Executor(returns="models/*") as executor:
         future = executor.submit(lambda: save() or os.urandom(100000))  # a large value is a returned file too
     assert future.task.download(tmp_path / "new") == [tmp_path / "new/models/1"]
-    with pytest.warns(RuntimeWarning, match="save.* has left files .*: models/1;"):
-        zkq.Executor().submit(save).result()
+    with pytest.raises(zkq.RemoteError, match="the call has left files .*: models/1;"):
+        zkq.Executor(returns="other").submit(lambda: save() or open("other", "w").close()).result()
+    excluded = zkq.Executor(exclude="models").submit(save)
+    assert excluded.result() is None and not excluded.task.left_files
     with pytest.raises(zkq.TaskFailed, match="nothing"):
         zkq.Executor(returns="nothing").submit(int).result()
     with pytest.raises(zkq.RemoteError, match="cwd /missing: No such"):
         zkq.Executor(cwd="/missing").submit(int).result()
+
+
+def test_file_that_the_process_flushes_on_its_exit(cluster):
+    def write():
+        sys.log = open("log", "w")
+        sys.log.write("text")
+
+    with pytest.raises(zkq.RemoteError, match="left files .*: log;.*to fetch them: zkq run"):
+        zkq.Executor().submit(write).result()
+
+
+def test_map_refuses_too_many_items(plain):
+    for iterables in [range(10**10)], [range(10**30), range(10**10)]:
+        with pytest.raises(zkq.Invalid, match="at most 10,000,000 elements.*buffersize"):
+            plain.map(max, *iterables)
+    assert list(plain.map(max, range(10**30), iter([1]))) == [1]
+    results = plain.map(abs, range(10**10), buffersize=1)
+    assert next(results) == 0
+    results.close()
+
+
+def test_seeded_numbers_do_not_depend_on_the_batches(script):
+    source = """
+        import random, zkq
+        OWN = random.Random(1)
+        def main():
+            enclosed = random.Random(2)
+            def draw(_):
+                return random.gauss(0, 1), OWN.random(), enclosed.random()
+            def run(seed, **options):
+                with zkq.Executor(initializer=random.seed, initargs=[seed]) as executor:
+                    return [*executor.map(draw, range(4), **options), executor.submit(draw, 0).result()]
+            values = run(0, chunksize=1)
+            assert values == run(0, chunksize=4) != run(1, chunksize=4) and len(set(sum(values, ()))) == 15
+        main()
+        """
+    assert script(source).communicate() == ("", "")
+
+
+def test_local_definitions_share_objects_with_the_script(script):
+    """A process pool cannot send these functions, so the reference is a local call."""
+    source = """
+        import zkq
+        MISSING, MARKER = [], object()
+        def main():
+            log, options = [], {}
+            class Logger:
+                def add(self, item):
+                    log.append(item)
+            def prepare():
+                options["rate"] = 2
+            def work(item, marker, default=MISSING):
+                Logger().add(item)
+                return log[-1] * options["rate"], default is MISSING, marker is MARKER
+            with zkq.Executor(1, initializer=prepare) as executor:
+                futures = [executor.submit(work, item, MARKER) for item in range(50)]
+                values = [*executor.map(work, range(50), [MARKER] * 50), *(future.result() for future in futures)]
+            prepare()
+            assert values == [work(item, MARKER) for item in range(50)] * 2
+            assert len({future.task.id for future in futures}) < 25
+        main()
+        """
+    assert script(source).communicate() == ("", "")
+
+
+def test_changed_variable_starts_a_new_process(script):
+    source = """
+        import functools, zkq
+        @functools.cache
+        def get_factor():
+            return 10 * RATE
+        def scale(item):
+            return get_factor() * item
+        with zkq.Executor(1) as executor:
+            futures, expected = [], []
+            for RATE in 1, 2, 1:
+                for item in range(20):
+                    futures += [executor.submit(scale, item), executor.submit(lambda: RATE)]
+                    expected += [10 * RATE * item, RATE]
+        assert [future.result() for future in futures] == expected
+        assert len({future.task.id for future in futures}) < 30
+        """
+    assert script(source).communicate() == ("", "")
+
+
+def test_function_that_cannot_be_loaded_fails_no_other(script):
+    source = """
+        import zkq
+        class Broken:
+            def __reduce__(self):
+                return int, ("broken",)
+        BROKEN = Broken()
+        def bad():
+            return BROKEN
+        def good():
+            return 1
+        with zkq.Executor(1) as executor:
+            futures = [executor.submit(function) for function in [bad, good] * 4]
+        assert [type(future.exception()) for future in futures] == [zkq.RemoteError, type(None)] * 4
+        """
+    assert script(source).communicate() == ("", "")
+
+
+def test_initializer_runs_once_even_if_it_fails(script):
+    source = """
+        import zkq
+        is_ready = False
+        def prepare():
+            global is_ready
+            if not is_ready:
+                is_ready = True
+                raise KeyError
+        with zkq.Executor(1, initializer=prepare) as executor:
+            futures = [executor.submit(int) for _ in range(20)]
+        assert {type(future.exception()) for future in futures} == {KeyError}
+        """
+    assert script(source).communicate() == ("", "")
 
 
 def test_threads_follow_the_cpus(cluster):

@@ -113,3 +113,13 @@ def test_type_hints(tmp_path):
     )
     output = run(sys.executable, "-m", "mypy", "zkq", tmp_path / "user.py", cwd=SOURCE)
     assert re.findall(r'Revealed type is ".*\.(\w+)"', output) == ["bytes", "Job", "int"]
+
+
+@pytest.mark.slow
+def test_examples_of_the_manual_pass_the_type_checker(tmp_path):
+    pytest.importorskip("mypy")
+    blocks = [block for block in read_examples() if block.startswith(">>>")]
+    examples = doctest.DocTestParser().get_examples("\n".join(blocks))
+    (tmp_path / "manual.py").write_text("".join(example.source for example in examples))
+    options = "--allow-untyped-defs", "--allow-untyped-calls", "--no-warn-return-any"
+    run(sys.executable, "-m", "mypy", "--follow-imports=silent", *options, tmp_path / "manual.py", cwd=SOURCE)

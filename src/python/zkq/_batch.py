@@ -17,6 +17,7 @@ from ._errors import Json
 from ._future import STREAMS, CallTask, Future, Outcomes
 from ._modules import RUNNER, Bundle, get_script
 from ._payload import BLOB_MIN, Blob, Pickled, get_data
+from ._state import ScriptState, Setup, find_host
 
 Owner = Union[Future[Any], Outcomes]  # receives the outcome of a call
 
@@ -52,17 +53,19 @@ class Function(NamedTuple):
     name: str
     key: Hashable  # calls with the same key are expected to take similar times
     context: bytes  # what the process inherits from the client
-    setup: Pickled | None  # the initializer
+    setup: Setup | None
     mapped: Pickled | None  # None after submit(), whose function is pickled with its arguments
     chunksize: int | None
     submitted: float  # by time.monotonic()
+    number: int  # counts the executor's uses of submit() and map(), for the random numbers of the calls
 
 
 class Call:
     """A call is held back while it has no batch. It is finished once it has no owner.
 
     Attributes:
-        pack: pickles the arguments, and returns them with their files. None if they must be kept as they are.
+        pack: pickles the arguments, and returns them with their files and the state of the script. None if they must be
+            kept as they are.
     """
 
     __slots__ = (
@@ -70,6 +73,7 @@ class Call:
         "pack",
         "arguments",
         "bundle",
+        "script",
         "error",
         "keywords",
         "owner",
@@ -85,15 +89,16 @@ class Call:
     def __init__(
         self,
         function: Function,
-        pack: Callable[[], tuple[Pickled, Bundle]],
+        pack: Callable[[], tuple[Pickled, Bundle, ScriptState]],
         keywords: tuple[str, ...],
         owner: Owner,
         index: int,
     ) -> None:
         self.function, self.keywords, self.index = function, keywords, index
-        self.pack: Callable[[], tuple[Pickled, Bundle]] | None = pack
+        self.pack: Callable[[], tuple[Pickled, Bundle, ScriptState]] | None = pack
         self.arguments: Pickled | None = None
         self.bundle: Bundle | None = None
+        self.script: ScriptState | None = None
         self.error: BaseException | None = None  # why it cannot be pickled
         self.owner: Owner | None = owner
         self.batch: Batch | None = None
@@ -108,15 +113,21 @@ class Call:
         return self.owner is None
 
     @property
+    def number(self) -> tuple[int, int]:
+        """Identifies the call among those of its executor."""
+        return self.function.number, self.index
+
+    @property
     def mapped(self) -> Pickled | None:
         """The function, unless it is pickled with the arguments."""
         return None if self.arguments and self.arguments.has_function else self.function.mapped
 
     def get_parts(self) -> tuple[bytes | Blob, ...]:
-        """Return the data of an unfinished call, and pickle it if necessary."""
+        """Return the data of an unfinished call, apart from its script, and pickle it if necessary."""
         if self.pack and not self.arguments:
             try:
-                self.arguments, self.bundle = self.pack()
+                self.arguments, self.bundle, script = self.pack()
+                self.script = self.script or script  # that of map() may have grown, and no longer fit the batch
             except (Exception, SystemExit) as error:
                 self.pack, self.error = None, error
         return tuple(part for one in (self.arguments, self.mapped) if one for part in one.parts + one.buffers)
@@ -133,8 +144,9 @@ class State(enum.Enum):
 
 
 class Batch:
-    def __init__(self, calls: list[Call], budget_s: float = math.inf) -> None:
-        self.calls, self.budget_s = calls, budget_s
+    def __init__(self, calls: list[Call], budget_s: float = math.inf, script: ScriptState | None = None) -> None:
+        """script is a state that all the calls can use. The default is that of the first."""
+        self.calls, self.budget_s, self.script = calls, budget_s, script
         self.unfinished = len(calls)  # and not held back again
         self.is_held: bool | None = None  # whether an attempt to keep its task from starting has succeeded
         self.state = State.NEW
@@ -172,7 +184,8 @@ class Settings:
         self._cwd = self.task.pop("cwd", None)
         for stream in task.keys() & STREAMS if self._cwd else ():
             self.task[stream] = os.path.join(self._cwd.replace("%", "%%"), task[stream])
-        self.returns = task.get("return", [])
+        self.task["lineage"] = {"calls": True}  # see "Left files" in PROTOCOL.md
+        self.returns, self._exclude = task.get("return", []), exclude
         self.unwanted = exclude + self.returns  # patterns of the local files that calls are not meant to find
         self.task["return"] = [*self.returns, _runner.VALUES_FILE]
         if max_workers:
@@ -221,14 +234,24 @@ class Settings:
             return pickled and (pickled.objects, tuple(map(place, pickled.parts)), tuple(map(place, pickled.buffers)))
 
         first = batch.calls[0]
+        script, setup = batch.script if len(batch.calls) > 1 and batch.script else first.script, first.function.setup
+        assert script
+        needs = {one: script.locate(one) for one in {call.script for call in batch.calls} if one}
+        spans: dict[Any, tuple[int, ...]] = {one: tuple(needs[one] or ()) for one in needs}
         has_futures = any(isinstance(call.owner, Future) for call in batch.calls)
         plan = {
             "context": first.function.context,
             "script": get_script(),
             "sent": list(first.bundle.places) if first.bundle else [],
             "is_chunk": bool(first.function.chunksize),
-            "setup": refer(first.function.setup),
-            "calls": [(refer(call.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
+            "layers": list(map(refer, script.layers[: max(spans.values())[0]])),
+            "is_union": script.members is not None,
+            "setup": setup and ((int(bool(setup.roots)), 0), refer(setup.pickled)),
+            "calls": [
+                (spans[call.script], refer(call.mapped), refer(call.arguments), call.keywords, call.number)
+                for call in batch.calls
+            ],
+            "exclude": self._exclude,
             "cwd": self._cwd,
             "returns": self.returns,
             "earlier_attempts": first.attempts,
@@ -313,7 +336,7 @@ class Planner:
         if first.alone or not self._may_batch:
             return Batch([first])
         if first.function.chunksize:
-            return Batch(self._select(first.function.chunksize - first.index % first.function.chunksize, math.inf))
+            return self._select(first.function.chunksize - first.index % first.function.chunksize, math.inf, math.inf)
         if self._calls_max == 1:
             return Batch([first])
         estimate = self._estimates.get(first.function.key)
@@ -327,7 +350,7 @@ class Planner:
                 share, seconds = 2, 2 * WARM_UP_S
         elif share * estimate.call_s <= OVERRUN_FACTOR * seconds:  # a remainder is not worth a further task
             seconds *= OVERRUN_FACTOR
-        return Batch(self._select(min(share, self._calls_max), seconds), OVERRUN_FACTOR * estimate.batch_s)
+        return self._select(min(share, self._calls_max), seconds, OVERRUN_FACTOR * estimate.batch_s)
 
     def _get_window(self, estimate: Estimate | None, share: int) -> int:
         """Return the number of active tasks at which the next batch waits."""
@@ -340,11 +363,12 @@ class Planner:
             return self.capacity  # the batch can still grow, so it waits for a free slot
         return window
 
-    def _select(self, count: int, seconds: float) -> list[Call]:
-        """Return the first call, and those after it that fit into the same batch."""
+    def _select(self, count: int, seconds: float, budget_s: float) -> Batch:
+        """Return a batch of the first call, and of those after it that fit."""
         first = self.held[0]
         function, parts, size = first.function, set(first.get_parts()), 0
         calls: list[Call] = []
+        script, scripts = first.script, set[ScriptState]()
         for call in self.held:
             if call.finished:
                 continue
@@ -353,8 +377,7 @@ class Planner:
             else:
                 estimate = self._estimates.get(call.function.key)
                 seconds -= estimate.call_s if estimate else math.inf
-                is_alike = call.function.context == function.context and call.function.setup is function.setup
-                fits = seconds >= 0 and is_alike
+                fits = seconds >= 0 and call.function.context == function.context
             if calls and (not fits or call.alone or len(calls) == count):
                 break
             for part in call.get_parts():
@@ -362,6 +385,11 @@ class Planner:
                 parts.add(part)
             if call.bundle is not first.bundle and not call.error or size > BATCH_BYTES_MAX:
                 break
+            if call.script and call.script not in scripts:
+                scripts.add(call.script)
+                if not (host := find_host(scripts, script, call.script, call.script.union)):
+                    break  # a process has only one copy of each variable
+                script = host
             calls.append(call)
         self._taken_bytes += sum(len(get_data(part)) for part in parts) if first.pack else 0
-        return calls
+        return Batch(calls, budget_s, script)

@@ -31,6 +31,9 @@ class CallTask(Task):
         """Whether the call has ended. Its task may still run another call."""
         return bool(self._output and not self._offsets) or super().ended
 
+    def _warn_of_left_files(self) -> None:
+        """The call that has left them raises an exception instead."""
+
     async def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
         if self._output and stream != "result":
             yield b"".join(data for name, data in zip(STREAMS, self._output) if stream in (name, "both"))
@@ -47,7 +50,7 @@ class Future(concurrent.futures.Future[T]):
         task: the Task that runs the call, or None while the executor holds the call back.
     """
 
-    task: Task | None = None
+    task: Task | Any = None  # with None in its type, each use after the end of the call would need a check
     _tracker: Tracker
 
     def cancel(self) -> bool:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The files that an Executor sends: _runner.py, cloudpickle, local modules, and those of its options.
+"""The files that an Executor sends: _runner.py and its modules, cloudpickle, local modules, and those of its options.
 
 A local module is one that is neither part of Python nor installed in site-packages, such as a file next to the script.
 The scratch directory of a task stands for the client's current directory, and for each directory outside it that has
@@ -25,7 +25,7 @@ import types
 from pathlib import Path
 from typing import Any, Iterable, Iterator, Mapping, NamedTuple
 
-from . import _runner
+from . import _patterns, _runner, _streams
 from ._archive import name_of
 from ._imports import ImportedPackage, is_installed, parse
 from ._outage import log
@@ -341,7 +341,9 @@ def _list_local_names() -> set[str]:
 def _read_support_files() -> dict[str, bytes]:
     """Return the runner and cloudpickle. Sending cloudpickle also guarantees that both sides have the same version."""
     directory = Path(import_cloudpickle().__file__).parent
-    paths = {RUNNER: Path(_runner.__file__), **{f"cloudpickle/{path.name}": path for path in directory.glob("*.py")}}
+    paths = {f"cloudpickle/{path.name}": path for path in directory.glob("*.py")}
+    for name, module in (RUNNER, _runner), ("zkq_patterns.py", _patterns), ("zkq_streams.py", _streams):
+        paths[name] = Path(str(module.__file__))
     return {name: _strip_comments(path.read_bytes()) for name, path in paths.items()}
 
 

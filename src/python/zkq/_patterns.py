@@ -2,6 +2,7 @@
 """Patterns of file names. Those of the option "exclude" follow src/files/manifest_path.c.
 
 The module fnmatch would not do, because it knows neither the backslash nor the character classes of glob(7).
+This file is also sent with _runner.py, and needs only Python.
 """
 from __future__ import annotations
 
@@ -10,8 +11,6 @@ import os
 import re
 from pathlib import PurePosixPath
 from typing import Iterable, Sequence
-
-from ._errors import Invalid
 
 # An element of a pattern: a set in brackets, or a character that may be escaped.
 ELEMENT = re.compile(
@@ -33,16 +32,6 @@ CLASSES = {
 }
 CASED_MAX = 0x20000  # no later character has a case
 NOTHING = "(?!)"
-
-
-def check_patterns(patterns: Iterable[str]) -> None:
-    """Raise Invalid for the syntax of other tools, which would silently send what the user wants to keep back."""
-    for pattern in patterns:
-        is_foreign = "**" in pattern or pattern.startswith("!") or ("{" in pattern and "}" in pattern)
-        if is_foreign or not pattern.strip("./") or ".." in pattern.split("/"):
-            raise Invalid(
-                f"exclude: {pattern!r} is not supported; give a list of names or relative paths with *, ? " "or [...]"
-            )
 
 
 def is_excluded(patterns: Iterable[str], name: str) -> bool:

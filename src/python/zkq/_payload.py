@@ -2,9 +2,6 @@
 """Pickles the calls of an Executor so that large data, which many calls may share, is kept and sent only once."""
 from __future__ import annotations
 
-import builtins
-import dis
-import enum
 import functools
 import hashlib
 import itertools
@@ -17,7 +14,6 @@ from typing import Any, Callable, Iterable, NamedTuple, Sequence
 
 from . import _runner
 from ._modules import find_imports
-from ._runner import find_member
 
 BLOB_MIN = 32 << 10  # smaller data is not worth requests of its own to the file store
 SHARED_MIN = 512  # smaller data takes less memory than its blob would
@@ -26,7 +22,7 @@ ALIGNMENT = 64  # of the arrays that the runner maps into memory
 SAMPLE_BYTES = 256
 COMPRESS_STEP = 64 << 10
 
-_sent_classes: weakref.WeakSet[type] = weakref.WeakSet()  # those that were pickled by value
+sent_classes: weakref.WeakSet[type] = weakref.WeakSet()  # those that were pickled by value
 
 
 class Blob:
@@ -58,6 +54,7 @@ class Pickled(NamedTuple):
     parts: tuple[bytes | Blob, ...]
     buffers: tuple[Blob, ...]
     has_function: bool = False  # these are items of map() together with its function
+    has_code: bool = False  # they contain a function that is pickled by value
 
 
 def get_data(part: bytes | Blob) -> bytes:
@@ -65,85 +62,38 @@ def get_data(part: bytes | Blob) -> bytes:
     return part if isinstance(part, bytes) else part.data
 
 
-def pickle_objects(objects: Sequence[Any], modules: set[str], definitions: list[Any] | None = None) -> Pickled:
-    """Copy the present state of the objects, and add the modules that they refer to.
+class Writer:
+    """Copies objects. Each result continues the memo of the earlier ones, so one unpickler must load them all."""
 
-    The functions and classes that were pickled by value are appended to definitions.
-    A further object has the global variables and the classes that were pickled by value, and the attributes that the
-    runner must set: the definitions in __main__, where pickle looks for them, and the state of the members of enums.
-    """
-    chunks = _runner.Chunks()
-    parts: list[bytes | Blob] = []
-    buffers: list[Blob] = []
+    def __init__(self, modules: set[str], reduce: Callable[[Any, Callable[[Any], Any]], Any]) -> None:
+        """The modules that the objects refer to are added to the set.
 
-    def keep_in_band(buffer: pickle.PickleBuffer) -> bool:
-        if len(buffer.raw()) < BLOB_MIN:
-            return True
-        buffers.append(Blob.of(buffer.raw()))
-        return False
+        reduce works like reducer_override() of a pickler. Its second argument is that method of cloudpickle.
+        """
+        self._chunks = _runner.Chunks()
+        self._buffers: list[Blob] = []
+        keep_in_band = functools.partial(_keep_in_band, self._buffers)
+        self._pickler = _get_pickler_class()(self._chunks, _runner.PROTOCOL, keep_in_band)
+        self._pickler.modules, self._pickler.reduce = modules, reduce
 
-    pickler = _get_pickler_class()(chunks, _runner.PROTOCOL, keep_in_band)
-    pickler.modules, pickler.classes, pickler.attributes = modules, [], []
-    pickler.definitions = [] if definitions is None else definitions
-    objects = [*objects, (pickler.globals_ref, pickler.classes, pickler.attributes)]
-    # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
-    for value in objects:
-        pickler.dump(value)
-        parts += (bytes(part) if len(part) < SHARED_MIN else Blob.of(memoryview(part)) for part in _join(chunks.parts))
-        chunks.parts.clear()
-    return Pickled(len(objects), tuple(parts), tuple(buffers))
+    def write(self, objects: Sequence[Any]) -> Pickled:
+        """Copy the present state of the objects."""
+        parts: list[bytes | Blob] = []
+        chunks = self._chunks.parts
+        self._buffers.clear()
+        # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
+        for value in objects:
+            self._pickler.dump(value)
+            parts += (bytes(part) if len(part) < SHARED_MIN else Blob.of(memoryview(part)) for part in _join(chunks))
+            chunks.clear()
+        return Pickled(len(objects), tuple(parts), tuple(self._buffers))
 
 
-@functools.lru_cache(maxsize=1024)
-def _list_global_names(code: types.CodeType) -> set[str]:
-    names = {one.argval for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL")}
-    return names.union(*(_list_global_names(one) for one in code.co_consts if isinstance(one, types.CodeType)))
-
-
-def shares_variables(definitions: list[Any], others: list[Any]) -> bool:
-    """Return whether code would notice that the definitions are not in one pickle with the others.
-
-    Classes keep their identity, so a plain dataclass, enum or named tuple shares nothing.
-    """
-    namespaces = {id(one.__globals__) for one in others if isinstance(one, types.FunctionType)}
-    for function in definitions:
-        if not isinstance(function, types.FunctionType) or id(function.__globals__) not in namespaces:
-            continue
-        is_method = "." in function.__qualname__.rpartition("<locals>.")[2] or function.__name__.startswith("__")
-        if not is_method and (function in others or function.__closure__):
-            return True
-        for name in _list_global_names(function.__code__):
-            value = function.__globals__.get(name, vars(builtins).get(name))
-            if value is not NotImplemented and not isinstance(
-                value, (type, types.BuiltinFunctionType, types.ModuleType)
-            ):
-                return True
+def _keep_in_band(buffers: list[Blob], buffer: pickle.PickleBuffer) -> bool:
+    if len(buffer.raw()) < BLOB_MIN:
+        return True
+    buffers.append(Blob.of(buffer.raw()))
     return False
-
-
-class Setup:
-    """An initializer with its arguments.
-
-    On the worker, its global variables replace those of a call, so they must be as recent as the call. The arguments
-    can be large, and are pickled again only if those variables have changed.
-    """
-
-    def __init__(self, initializer: Callable[[], object]) -> None:
-        self._initializer = initializer
-        self.modules: set[str] = set()  # those that it refers to
-        self._copy = self._make_copy()
-
-    def _make_copy(self) -> tuple[Pickled, list[Any], Pickled]:
-        definitions: list[Any] = []
-        pickled = pickle_objects([self._initializer], self.modules, definitions)
-        return pickled, definitions, pickle_objects([definitions], set())
-
-    def get_pickled(self) -> Pickled:
-        """Return the same object for as long as nothing has changed."""
-        _, definitions, state = self._copy
-        if definitions and pickle_objects([definitions], set()) != state:
-            self._copy = self._make_copy()
-        return self._copy[0]
 
 
 def _join(chunks: list[Any]) -> list[Any]:
@@ -159,32 +109,25 @@ def _join(chunks: list[Any]) -> list[Any]:
 @functools.lru_cache(maxsize=None)
 def _get_pickler_class() -> Any:
     base: Any = _runner.get_pickler_class()
+    # Most objects in a small pickle are the functions that rebuild the others. They need no examination.
+    own = [sys.modules[name] for name in list(sys.modules) if name.startswith("cloudpickle.")]
+    functions = [one for module in own for one in vars(module).values() if type(one) is types.FunctionType]
+    by_name = {id(one) for one in [*functions, _runner.get_definition] if "<" not in one.__qualname__}
 
     class Pickler(base):  # type: ignore[misc]
         def reducer_override(self, value: Any) -> Any:
+            if id(value) in by_name:
+                return NotImplemented
             if isinstance(value, types.ModuleType):
                 self.modules.add(value.__name__)
             elif isinstance(value, types.CodeType):
                 self.modules.update(find_imports(value))
+                return NotImplemented
             else:
                 self.modules.add(str(getattr(value if callable(value) else type(value), "__module__", "")))
             if isinstance(value, types.FunctionType):  # for relative imports under "python -m"
                 self.modules.add(value.__globals__.get("__package__") or "")
-            reduced = super().reducer_override(value)
-            if reduced is NotImplemented:
-                return reduced
-            if callable(value) and value.__module__ == "__main__" and find_member("__main__", value.__name__) is value:
-                self.attributes.append((sys.modules["__main__"], {value.__name__: value}))
-            if isinstance(value, (type, types.FunctionType)):
-                self.definitions.append(value)
-            if isinstance(value, types.FunctionType):
-                self.globals_ref[id(value.__globals__)][_runner.NAMESPACE_KEY] = id(value.__globals__)
-            if isinstance(value, type):
-                self.classes.append(value)
-                _sent_classes.add(value)
-            if isinstance(value, enum.EnumMeta):
-                self.attributes += [(member, vars(member)) for member in list[Any](value)]
-            return reduced
+            return self.reduce(value, super().reducer_override)
 
     return Pickler
 
@@ -199,7 +142,7 @@ class OutcomeUnpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
         found = super().find_class(module, name)
         if name == "_class_setstate" and module.startswith("cloudpickle."):
-            return lambda kind, state: kind if kind in _sent_classes else found(kind, state)
+            return lambda kind, state: kind if kind in sent_classes else found(kind, state)
         return found
 
 

@@ -23,18 +23,18 @@ import math
 import signal
 import threading
 import time
-import warnings
 from typing import Any, Coroutine, Iterable
 
 from ._async import run_blocking
 from ._batch import TASKS_MAX, Batch, Call, Owner, Planner, Settings, State
 from ._client import Client
-from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item, escape
+from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item
 from ._future import CallTask
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, log, repeat
 from ._runner import OVERRUN_S
 from ._task import Task, make_failure
-from ._transfer import Outcome, Sender, fetch_outcome, fetch_overrun, make_exception, reject_incomplete_calls
+from ._transfer import Outcome, Sender, fetch_outcome, fetch_overrun, make_exception
+from ._transfer import reject_calls_with_left_files, reject_incomplete_calls
 from ._transport import SIGNAL_CHECK_S
 
 REQUEST_BYTES_MAX = 512 << 10  # half of the default --max-body of zkq-web
@@ -61,7 +61,8 @@ class Tracker:
         self.client, self._queue, self._settings = client, queue, settings
         self._planner, self._sender = Planner(settings.may_batch, settings.calls_max), Sender(client, queue)
         self._open: dict[Owner, dict[int, Call]] = {}  # the unfinished calls
-        self._lock = threading.RLock()  # for changes of _open and _broken, and for the start of a submission
+        self._added: list[Call] = []  # those that the planner has not got yet
+        self._lock = threading.RLock()  # for changes of _open, _added and _broken, and for the start of a submission
         self._broken: BaseException | None = None  # for all calls, once the thread has failed
         self._defect: BaseException | None = None  # an exception that no coroutine or callback has handled
         self._last_input: object = None  # while the next batch is pickled, so that it finds the same blobs
@@ -95,7 +96,15 @@ class Tracker:
             if not self._open:
                 self._note_progress()
             self._open.setdefault(owner, {}).update((call.index, call) for call in calls)
-        self._post(self._planner.held.extend, calls)
+            is_first = not self._added
+            self._added += calls
+        if is_first:  # waking the thread costs more than pickling a small call
+            self._post(self._take_added)
+
+    def _take_added(self) -> None:
+        with self._lock:
+            self._planner.held.extend(self._added)
+            self._added.clear()
 
     def cancel(self, owner: Owner) -> None:
         """Cancel those of them that are unfinished. A batch that has other calls continues, unless it is held."""
@@ -276,6 +285,7 @@ class Tracker:
     def _release(self, call: Call) -> Owner:
         """Mark a call as finished, and return its owner, which still needs the outcome."""
         owner, call.owner, call.pack, call.arguments, call.bundle = call.owner, None, None, None, None
+        call.script = None
         assert owner
         with self._lock:
             del self._open[owner][call.index]
@@ -533,11 +543,10 @@ class Tracker:
         """Finish the calls that have a record, unless they must be repeated."""
         last, is_shared = outcome.last or {}, len(batch.calls) > 1
         self._planner.measure(batch, [report["seconds"] for report, _, _ in outcome.calls], last.get("startup", 0))
-        if last.get("left"):
-            _warn_of_left_files(batch.calls[0].function.name, last["left"])
         for call in batch.list_open()[:1]:
             assert call.bundle
             reject_incomplete_calls(task, outcome, call.bundle, self._settings.unwanted)
+        reject_calls_with_left_files(task, outcome)
         for call, (report, value, error) in zip(batch.calls, outcome.calls):
             if call.batch is not batch:
                 continue
@@ -635,11 +644,3 @@ def _has_running_loop() -> bool:
 def _has_survived_stop(task: Task) -> bool:
     """Whether the task was stopped, but SIGTERM did not end it. Any call may have handled that, and returned early."""
     return task.state in ("timeout", "cancelled") and task.exit_code != -signal.SIGTERM
-
-
-def _warn_of_left_files(function: str, names: list[str]) -> None:
-    warnings.warn(
-        f"{function}() has left files in its scratch directory, which the worker has deleted: "
-        f"{escape(', '.join(names))}; keep them with Executor(returns=...), or with cwd=... on a shared file system",
-        RuntimeWarning,
-    )

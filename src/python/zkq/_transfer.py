@@ -15,7 +15,7 @@ from typing import IO, Any, Sequence
 from . import _runner, _upload
 from ._client import Client
 from ._definition import encode
-from ._errors import Json, RemoteError, TooLarge
+from ._errors import Json, RemoteError, TooLarge, escape
 from ._future import STREAMS
 from ._modules import Bundle
 from ._payload import Blob, OutcomeUnpickler, compress_within
@@ -139,6 +139,35 @@ def reject_incomplete_calls(task: Task, outcome: Outcome, bundle: Bundle, unwant
             outcome.calls[number] = report, None, error
             if not isinstance(cause, FileNotFoundError):  # the process may have kept a default for the later calls
                 inherited = message
+
+
+def reject_calls_with_left_files(task: Task, outcome: Outcome) -> None:
+    """Fail the calls that have left files, unless they have failed anyway. See LeftFiles in _runner.py."""
+    searches = [report["left"] for report, _, _ in outcome.calls] + [(outcome.last or {}).get("left")]
+    if task.left_files and not any(searches):  # they were still empty, and the process has flushed them on its exit
+        searches = [None] * len(outcome.calls) + [task.left_files.get("names")]
+    start = 0
+    for end, names in enumerate(searches, 1):
+        if names:
+            numbers = range(len(outcome.calls))[min(start, len(outcome.calls) - 1) : end]
+            message = _describe_left_files(task, names, len(numbers))
+            for number in numbers:
+                report, _, error = outcome.calls[number]
+                outcome.calls[number] = report, None, error or make_exception(task, (None, message, ""))
+        start = start if names is None else end
+
+
+def _describe_left_files(task: Task, names: list[str], calls: int) -> str:
+    subject = "the call" if calls == 1 else f"this call or one of {calls - 1} others in its process"
+    listed = ", ".join(names[: _runner.LEFT_NAMES_MAX] + ["..."] * (len(names) > _runner.LEFT_NAMES_MAX))
+    if command := (task.left_files or {}).get("command"):
+        fate = f"to fetch them: {command}"
+    else:
+        fate = (
+            "the worker has not kept them" if task.ended else f"to fetch them, see 'zkq show {task.id}' after its end"
+        )
+    remedy = "use Executor(returns=...) or cwd=... for such files, or exclude=... to discard them"
+    return escape(f"{subject} has left files in its scratch directory: {listed}; {remedy}; {fate}")
 
 
 def _load_outcome(task: Task, file: IO[bytes], end: int) -> Outcome:

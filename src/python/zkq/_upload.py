@@ -22,7 +22,7 @@ from . import _archive, _manifest
 from ._errors import Invalid, Json, TooLarge
 from ._manifest import DIRECTORY, EXTERNAL, FILE, LINK, MEMBER, NO_TIME, PROGRAM, Entry
 from ._manifest import LARGE_PIECE_BYTES, LARGE_PIECES_FROM, PIECE_BYTES, split
-from ._patterns import check_patterns, is_excluded
+from ._patterns import is_excluded
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -84,6 +84,16 @@ def _is_within(path: str, directory: str) -> bool:
 key_files: set[str] = set()
 
 
+def _check_patterns(patterns: Sequence[str]) -> None:
+    """Raise Invalid for the syntax of other tools, which would silently send what the user wants to keep back."""
+    for pattern in patterns:
+        is_foreign = "**" in pattern or pattern.startswith("!") or ("{" in pattern and "}" in pattern)
+        if is_foreign or not pattern.strip("./") or ".." in pattern.split("/"):
+            raise Invalid(
+                f"exclude: {pattern!r} is not supported; give a list of names or relative paths with *, ? " "or [...]"
+            )
+
+
 class Files:
     """The files that the options "send" and "files" describe. Their contents are read when they are packed."""
 
@@ -101,7 +111,7 @@ class Files:
 
         members has the index and the item of each member of an array.
         """
-        check_patterns(exclude)
+        _check_patterns(exclude)
         if any(TEMPLATE.search(path) for path in share):
             raise Invalid("share: the path must have no replacement string; use send for the files of a member")
         paths = [*paths, *share]
