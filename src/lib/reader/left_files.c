@@ -72,7 +72,7 @@ format_remedies(struct arena *arena, const struct left_files *left)
 	const char *stay = "to run the original script in its own place, use -- env /ABSOLUTE/PATH";
 
 	if (left->is_call)
-		return "to get such files back, use Executor(returns=GLOB); to discard them, use Executor(exclude=GLOB)";
+		return "to get such files, use Executor(returns=GLOB); to discard them, use Executor(exclude=GLOB)";
 	if (left->stage) {
 		keep = "to pass such files on or get them back, add \"return: GLOB\" to this stage; ";
 		discard = "to discard such files, add \"exclude: GLOB\" to this stage only";

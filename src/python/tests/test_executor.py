@@ -657,8 +657,7 @@ def test_seeded_numbers_do_not_depend_on_the_batches(script):
         OWN = random.Random(1)
         def main():
             enclosed = random.Random(2)
-            def draw(_):
-                return random.gauss(0, 1), OWN.random(), enclosed.random()
+            draw = lambda _: (random.gauss(0, 1), OWN.random(), enclosed.random())
             def run(seed, **options):
                 with zkq.Executor(initializer=random.seed, initargs=[seed]) as executor:
                     return [*executor.map(draw, range(4), **options), executor.submit(draw, 0).result()]
@@ -690,6 +689,30 @@ def test_local_definitions_share_objects_with_the_script(script):
             prepare()
             assert values == [work(item, MARKER) for item in range(50)] * 2
             assert len({future.task.id for future in futures}) < 25
+        main()
+        """
+    assert script(source).communicate() == ("", "")
+
+
+def test_closure_lasts_as_long_as_the_variables(script):
+    source = """
+        import zkq
+        TABLE = {"rate": 1}
+        def main():
+            current, seen = 1, [1]
+            def assign(item):
+                nonlocal current
+                if item != current:
+                    current = TABLE["rate"] = item
+                return TABLE["rate"]
+            def change(item):
+                if item != seen[0]:
+                    seen[0] = TABLE["rate"] = item
+                return TABLE["rate"]
+            items = [2, 1] * 20
+            with zkq.Executor(1) as executor:
+                futures = [executor.submit(assign, item) for item in items]
+                assert [future.result() for future in futures] == list(executor.map(change, items)) == items
         main()
         """
     assert script(source).communicate() == ("", "")

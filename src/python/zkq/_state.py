@@ -2,7 +2,7 @@
 """Separates the calls of an Executor from the state of the script, of which each process on a worker has one copy.
 
 The state is what a worker of a process pool would have from the script: the classes and named functions that are
-pickled by value, and the global variables that any such code names. A call refers to these definitions by their indexes.
+pickled by value, and the global variables that any such code names. A call refers to these definitions by index.
 Everything else, such as its arguments or a lambda, is copied for each call.
 
 A state is a sequence of layers, which are pickles with a common memo, so objects keep their identity across them. The
@@ -12,7 +12,9 @@ only if one state has the layers for all of them. Comparing the bytes of the lay
 from __future__ import annotations
 
 import contextlib
+import dis
 import enum
+import functools
 import sys
 import threading
 import types
@@ -77,6 +79,22 @@ def _take_variables(function: types.FunctionType, reduced: Any) -> Namespace:
 def _is_in_main(value: Any) -> bool:
     """Return whether pickle would find a class or a function in __main__."""
     return bool(value.__module__ == "__main__" and find_member("__main__", value.__qualname__) is value)
+
+
+def keeps_state(function: object) -> bool:
+    """Return whether the function of a call can change its closure, which must then last as long as the variables.
+
+    A lambda counts as a callable object, because it is the usual way to bind the arguments of one call.
+    """
+    if not isinstance(function, types.FunctionType) or not function.__closure__ or function.__name__ == "<lambda>":
+        return False
+    is_constant = all(isinstance(value, (*UNCHANGING, types.FunctionType)) for value in _runner.list_closure(function))
+    return not is_constant or _assigns_nonlocal(function.__code__)
+
+
+@functools.lru_cache(maxsize=1024)
+def _assigns_nonlocal(code: types.CodeType) -> bool:
+    return any(step.opname == "STORE_DEREF" and step.argval in code.co_freevars for step in dis.get_instructions(code))
 
 
 class _LayerReducer:
