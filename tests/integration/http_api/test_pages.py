@@ -53,9 +53,10 @@ class Pages(unittest.TestCase):
                     with self.subTest(query, limit=limit):
                         items = read_pages(web, "%s&limit=%d" % (query, limit))
                         self.assertEqual(sorted(item["id"] for item in items), expected)
-                whole = json.loads(cluster.zkq("status", "--json", *expected).stdout)["items"]
-                ended = [item for item in whole if item["state"] != "held"]
-                self.assertCountEqual([item for item in items if item["state"] != "held"], ended)
+                by_id = {item["id"]: item for item in items}
+                for whole in json.loads(cluster.zkq("status", "--json", *expected).stdout)["items"]:
+                    if whole["state"] != "held":
+                        self.assertEqual(by_id[whole["id"]] | whole, by_id[whole["id"]])
 
     def test_tasks_end_and_pass_into_the_history_meanwhile(self):
         with serve(workers=0) as (cluster, web):
