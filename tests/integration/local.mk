@@ -198,6 +198,7 @@ EXTRA_DIST += \
 	%D%/schedules/test_failover.py \
 	%D%/schedules/test_files.py \
 	%D%/schedules/test_frequent_source.py \
+	%D%/schedules/test_growth.py \
 	%D%/schedules/test_long_backfills.py \
 	%D%/schedules/test_parameters.py \
 	%D%/schedules/test_runs.py \
