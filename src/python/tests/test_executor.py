@@ -106,6 +106,15 @@ def test_remaining_thread_does_not_delay_the_value(plain):
     assert future.result(60) == 1 and future.task.output() == b"text\n"
 
 
+def test_idle_process_pool_does_not_outlast_its_call(plain):
+    def use_pool():
+        sys.pool = concurrent.futures.ProcessPoolExecutor(1)
+        return sys.pool.submit(abs, -1).result()
+
+    future = plain.submit(use_pool)
+    assert future.result(60) == 1 and future.task.ok and not future.task.orphans_killed
+
+
 def test_arguments_that_cannot_be_sent(plain):
     future = plain.submit(len, threading.Lock())
     plain.shutdown(wait=False)

@@ -111,7 +111,7 @@ def _get_pickler_class() -> Any:
     base: Any = _runner.get_pickler_class()
     # Most objects in a small pickle are the functions that rebuild the others. They need no examination.
     own = [sys.modules[name] for name in list(sys.modules) if name.startswith("cloudpickle.")]
-    functions = [one for module in own for one in vars(module).values() if type(one) is types.FunctionType]
+    functions: list[Any] = [one for module in own for one in vars(module).values() if type(one) is types.FunctionType]
     by_name = {id(one) for one in [*functions, _runner.get_definition] if "<" not in one.__qualname__}
 
     class Pickler(base):  # type: ignore[misc]
