@@ -466,6 +466,109 @@ START_TEST(long_and_many_gaps_get_several_commands)
 }
 END_TEST
 
+/* Returns the first and the last time that the follower's run in a slot needs, as slots. */
+static const char *
+format_needed(const char *times, int own)
+{
+	const struct calendar calendar = parse_calendar(times), follower = parse_calendar("0 23 * * *");
+	const struct followed followed = { follows_parse("load"), &table, &calendar, .queue = "q" };
+	const struct needed_times needed = followed_find_needed(&followed, &follower, time_of(own));
+
+	return arena_printf(&arena, "%d %d", slot_of(needed.first_ms), slot_of(needed.last_ms));
+}
+
+/* Slot 94 is midnight before a Thursday. */
+START_TEST(only_a_source_without_a_longer_pause_needs_the_next_day)
+{
+	begin(0);
+	ck_assert_str_eq(format_needed("0 * * * 1-5", 94 + 46), "94 142");
+	ck_assert_str_eq(format_needed("0 * * * 1-5", 142 + 46), "142 188");
+	ck_assert_str_eq(format_needed("0 * * * 1-5", 190 + 46), "142 188");
+	ck_assert_str_eq(format_needed("0,30 9 * * *", 94 + 46), "112 113");
+	ck_assert_str_eq(format_needed("@every 6h", 94 + 46), "96 144");
+	arena_free(&arena);
+}
+END_TEST
+
+START_TEST(repairs_name_only_what_nothing_else_will_run)
+{
+	const int day = 30 * DAY_SLOTS - 2, own = day + 46;
+
+	begin(0);
+	now = day - 1;
+	table.since_ms = time_of(now);
+	pass_slots(DAY_SLOTS + 1, INT32_MAX);
+
+	const struct calendar calendar = parse_calendar("0 23 * * *");
+	const int64_t waiting_ms = time_of(day + 2);
+	struct followed followed = { follows_parse("load"), &table, &source, &waiting_ms, 1, "q", "total" };
+
+	/* One time waits for its turn, and a manual run is no try of any time. */
+	end_live_tries(INT32_MAX);
+	run_table_find(&table, waiting_ms)->state = STATE_FAILED;
+	run_table_start_try(&arena, &table,
+	    &(struct rec_try){ .id.token = "manual", .at_ms = time_of(day) + 1, .trigger = RUN_MANUAL });
+	ck_assert_int_eq(followed_find_obstacle(&followed, &calendar, time_of(own)), waiting_ms);
+	ck_assert(!followed_waits_for_gap(&followed, &calendar, time_of(own)));
+	ck_assert_ptr_null(followed_describe_repair(&arena, &followed, &calendar, time_of(own)));
+
+	/* Each unknown time needs a command of its own. */
+	for (int count = 1; count <= 4; count++) {
+		run_table_find(&table, time_of(day + 4 * count + 2))->state = STATE_WAITING;
+		const char *repair = followed_describe_repair(&arena, &followed, &calendar, time_of(own));
+		int commands = 0;
+
+		for (const char *rest = repair; (rest = strstr(rest, " --again")); rest++)
+			commands++;
+		ck_assert_int_eq(commands, count % 4);
+		ck_assert((strstr(repair, "zkq cron show total -Q q") != NULL) == (count == 4));
+	}
+	set_times(&all_times[1]);
+	ck_assert(followed_waits_for_gap(&followed, &calendar, time_of(own)));
+	ck_assert_ptr_null(followed_describe_repair(&arena, &followed, &calendar, time_of(own)));
+	arena_free(&arena);
+}
+END_TEST
+
+/* The source had no time that day before it was changed, and a backfill would skip the earlier new times. */
+START_TEST(times_before_a_change_are_run_one_by_one)
+{
+	struct gap_list gaps = { .most = GAP_RANGES_MAX };
+
+	begin(16);
+	now += 5;
+	set_times(&all_times[0]);
+
+	const struct followed followed = { follows_parse("load"), &table, &source, .queue = "q" };
+
+	gaps_add(&arena, &gaps, &followed, (struct needed_times){ time_of(now - 2), time_of(now) });
+
+	const char **commands = gaps_list_commands(&arena, &gaps, &followed);
+
+	ck_assert_str_eq(commands[0], "zkq cron run load -Q q --date 2027-03-08T05:00:00Z");
+	ck_assert_str_eq(commands[1], "zkq cron run load -Q q --date 2027-03-08T06:00:00Z");
+	ck_assert_ptr_null(commands[2]);
+	arena_free(&arena);
+}
+END_TEST
+
+START_TEST(invalid_series_make_the_cursor_invalid)
+{
+	static const char *const texts[] = { "0 1", "x", "5 -1", "253402300800 0", "253402300799 1", "1 0 0 0", "" };
+	const char *series = texts[_i], *why;
+	struct record record;
+
+	for (int i = 0; !texts[_i][0] && i <= RUN_SERIES_KEPT; i++)
+		series = arena_printf(&arena, "%s 1 1", series);
+	const char *text = arena_printf(&arena,
+	    "{\"v\":1,\"at\":\"2027-01-01T00:00:00.000Z\",\"times\":\"@hourly\",\"succeeded\":\"%s\"}", series);
+
+	ck_assert(!record_decode(&arena, REC_CURSOR, text, strlen(text), &record, &why));
+	ck_assert_ptr_nonnull(strstr(why, "succeeded"));
+	arena_free(&arena);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -477,6 +580,10 @@ main(void)
 	tcase_add_loop_test(tcase, a_healthy_source_has_one_short_series, 0, 12);
 	tcase_add_test(tcase, a_source_that_became_daily_releases_only_its_later_days);
 	tcase_add_test(tcase, long_and_many_gaps_get_several_commands);
+	tcase_add_test(tcase, only_a_source_without_a_longer_pause_needs_the_next_day);
+	tcase_add_test(tcase, repairs_name_only_what_nothing_else_will_run);
+	tcase_add_test(tcase, times_before_a_change_are_run_one_by_one);
+	tcase_add_loop_test(tcase, invalid_series_make_the_cursor_invalid, 0, 7);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 

@@ -147,6 +147,12 @@ class LeftFiles(Case):
         self.assertIsNone(self.left(self.pipeline({"a": {"shell": "echo x >f; exit 9", "skip-on": 9}})))
         self.assertNotIn(WARNING, self.zkq("run", self.script("echo x >f; false"), code=1).stderr)
 
+    def test_many_files_and_an_excluded_directory(self):
+        job = self.script("for n in 7 3 9 1 8 2 5; do echo x >f$n; done; mkdir -p cache/a; echo x >cache/a/b")
+        left = self.left("--exclude=cache", job)
+        self.assertEqual((left["count"], left["names"]), (7, ["f1", "f2", "f3", "f5", "f7"]))
+        self.assertNotIn("cache", os.listdir(left["directory"]))
+
     def test_several_scripts(self):
         """The lines of a job share one archive, and a task leaves neither its own script nor that of another."""
         scripts = [self.script(DUMP), self.script("true", "clean.sh"), self.script("true", "etl/clean.sh")]

@@ -33,6 +33,14 @@ class FrequentSource(unittest.TestCase):
     def set(self, name, script, *options, code=0):
         return self.zkq("cron", "set", name, *options, "--", "sh", "-c", script, self.client.directory, code=code)
 
+    def set_due_soon(self, *options):
+        """Gives the follower an interval of at least a day that falls due in a few seconds."""
+        due = 0
+        while due <= time.time() + 0.5:
+            soon = int(time.time()) + 3
+            interval, due = next((n, at) for at in range(soon, soon + 60) for n in range(86400, 400000) if at % n == 0)
+            self.set("total", TOTAL, "--every=%ds" % interval, "--follows=hours@yesterday", *options)
+
     def backfill(self, name, dates, *options, code=0):
         return self.zkq("cron", "run", "-q", "-j8", "--date=" + dates, *options, name, code=code).stdout.split()
 
@@ -89,23 +97,30 @@ class FrequentSource(unittest.TestCase):
         )
 
     def test_a_gap_makes_a_regular_run_overdue_at_once(self):
-        """The follower's interval of about a day falls due in a few seconds, after a time before the source existed."""
         zone = "--tz=" + zone_at_noon()[0]
         self.set("hours", LOAD, "--at=0 3,4 * * *", zone)
-        due = 0
-        while due <= time.time() + 0.5:
-            soon = int(time.time()) + 3
-            interval, due = next((n, at) for at in range(soon, soon + 60) for n in range(86400, 400000) if at % n == 0)
-            self.set("total", TOTAL, "--every=%ds" % interval, zone, "--follows=hours@yesterday")
+        self.set_due_soon(zone)
         self.cluster.wait(lambda: "total is overdue" in self.zkq("status").stdout, 90, "the follower is overdue")
         (problem,) = json.loads(self.zkq("status", "--json").stdout)["problems"]
         self.assertIn("%s 04:00" % days_ago(0), json.dumps(problem))
+        self.assertRegex(self.zkq("cron", "list").stdout, "overdue: its run for")
+        self.assertNotIn("zkq cron run", self.zkq("cron", "list").stdout)
         self.paste(self.zkq("status").stdout)
         self.cluster.wait(self.totals, 30, "the total has run")
         self.assertEqual(self.totals(), [days_ago(0) + " 2"])
         self.cluster.wait(
             lambda: not json.loads(self.zkq("status", "--json").stdout)["problems"], 30, "it has recovered"
         )
+
+    def test_the_commands_include_a_missed_run(self):
+        zone = "--tz=" + zone_at_noon()[0]
+        self.set("hours", LOAD, "--at=0 3,4 * * *", zone)
+        self.set_due_soon(zone, "--start-within=1s")
+        self.cluster.wait(lambda: "Missing" in self.zkq("cron", "show", "total").stdout, 90, "the run is missed")
+        shown = self.zkq("cron", "show", "total").stdout
+        self.assertRegex(shown, r"Repair +zkq cron run hours .*\nMissing +1 time: zkq cron run total ")
+        self.zkq("wait", *self.paste(shown))
+        self.assertEqual(self.totals(), [days_ago(0) + " 2"])
 
     def test_changed_times(self):
         zone = zone_at_noon()[0]

@@ -683,7 +683,7 @@ class Runs(unittest.TestCase):
         for date, problem in (
             ("2099-01-01", "future"),
             ("2025-11-01..2099-01-01", "future"),
-            ("2023-01-01..2025-01-01", "more than 400"),
+            ("2019-01-01..2025-01-01", "more than 1500"),
             ("2025-11-02..2025-11-01", "earlier date first"),
             ("2025-11-01..2025-11-30", "has room for 20"),
         ):

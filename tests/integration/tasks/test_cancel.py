@@ -59,7 +59,7 @@ class Cancel(unittest.TestCase):
             cluster.ready(1)
             script = """trap 'echo usr1 >>"$1"' USR1; trap 'echo hup >>"$1"' HUP; trap 'exit 0' USR2
                 echo started >>"$1"; while :; do sleep 1000 & wait; done"""
-            (task,) = cluster.submit("sh", "-c", script, "sh", ledger.path)
+            (task,) = cluster.submit("--orphans=kill", "sh", "-c", script, "sh", ledger.path)
             (held,) = cluster.submit("--hold", "true")
             cluster.wait(ledger.lines, 60, "the task runs")
             for name in ("USR1", "sighup"):
