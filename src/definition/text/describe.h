@@ -36,10 +36,8 @@ typedef int describe_files_fn(json_t *mapping, const char *stage, const json_t *
  * also visited if only its stages have files. Returns the first result other than 0.
  */
 int describe_each_files(json_t *mapping, describe_files_fn *visit, void *context);
-/* Gives the tasks in the record of a schedule, which must not be shared, the fields of its member "old_defaults". */
-void describe_apply_old_defaults(json_t *record);
 /*
- * Sets "cwd" in the stored task of an array or a line of a job if it runs in the worker's default directory, because
- * as a stage in a file it would start in an empty one.
+ * Gives the tasks in the record of a schedule, which must not be shared, the fields that keep their behavior in a file:
+ * those of its member "old_defaults", and "cwd" for a task that is no stage.
  */
-void describe_imply_directory(json_t *task, const json_t *job);
+void describe_apply_old_defaults(json_t *record);
