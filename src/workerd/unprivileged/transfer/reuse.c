@@ -117,8 +117,12 @@ probe_file_system(int fd, uint64_t bytes)
 	volatile struct snapshot *record = mmap(NULL, sizeof *record, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (record == MAP_FAILED)
 		return false;
-	/* The read maps the page, after which tmpfs notices no write. */
-	record->compares_contents = !record->compares_contents;
+	/*
+	 * The read maps the page, after which tmpfs notices no write. It is of another member, because a compiler may
+	 * fuse a read and a write of one place into a single instruction.
+	 */
+	(void)record->count;
+	record->compares_contents = true;
 	const bool notices = has_changed_since(fd, &before);
 	record->compares_contents = !notices;
 	munmap((void *)record, sizeof *record);
