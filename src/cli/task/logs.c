@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/output.h"
@@ -113,9 +114,12 @@ on_output(void *context, json_t *item)
 	if (number && !settings.quiet)
 		cli_message("started again, attempt %d", number);
 	output_stream_show(item);
-	/* The reader has gone away. The task continues, but this command need not. */
+	/*
+	 * The reader has gone away. The task continues, but this command need not. After exit(), LeakSanitizer would
+	 * report the memory of the suspended call, whose variables it does not scan.
+	 */
 	if (output_broken())
-		exit(output_close(cli_program(), EXIT_OK, EXIT_IO));
+		_exit(output_close(cli_program(), EXIT_OK, EXIT_IO));
 }
 
 static json_t *
