@@ -6,6 +6,7 @@ usage: tour.py BUILD_DIRECTORY, from the top of the source tree
 """
 import contextlib
 import csv
+import fcntl
 import json
 import os
 import re
@@ -143,8 +144,9 @@ def kill_worker(name):
     return time.monotonic()
 
 
-def kill_and_recover():
+def kill_and_recover(gate):
     worker_killed = kill_worker("w2")
+    gate.close()
     old, leader_killed = kill_leader()
     new = wait_for(lambda: (name := leader_name()) != old and name, "another dispatcher leads")
     print("  > %s takes over after %.1f s" % (new, time.monotonic() - leader_killed))
@@ -162,15 +164,15 @@ def run_job(ledger):
     print("[4/4] a job      the checksums of %d directories in /usr/share/doc, one task each;" % len(directories))
     print("                 a worker and the leading dispatcher are killed while it runs\n")
     started = time.monotonic()
-    run_visibly(
-        "zkq submit --name=checksums --each=%s -e LEDGER %s" % (build_file("directories"), CHECKSUM), LEDGER=ledger
-    )
-    print("$ zkq wait last")
-    waiter = subprocess.Popen(["zkq", "wait", "--quiet", "last"])
-    wait_for(
-        lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4, "a quarter of the tasks have started"
-    )
-    kill_and_recover()
+    # The tasks wait for this lock, because the job could otherwise end before the worker is killed.
+    with open(ledger + "/gate", "wb") as gate:
+        fcntl.flock(gate, fcntl.LOCK_EX)
+        run_visibly(
+            "zkq submit --name=checksums --each=%s -e LEDGER %s" % (build_file("directories"), CHECKSUM), LEDGER=ledger
+        )
+        print("$ zkq wait last")
+        waiter = subprocess.Popen(["zkq", "wait", "--quiet", "last"])
+        kill_and_recover(gate)
     if waiter.wait() != 0:
         fail("zkq wait exited with code %d" % waiter.returncode)
     print("  the job is done after %.1f s\n" % (time.monotonic() - started))
