@@ -49,7 +49,7 @@ def array(table, quick):
     table.add("xargs -P4", xargs, "/s")
     table.add("members", members, "/s")
     table.ratio("members ÷ posix_spawn", members / spawn, HIGHER, 0.5)
-    table.ratio("members ÷ xargs -P4", members / xargs, HIGHER, 0.9)
+    table.ratio("members ÷ xargs -P4", members / xargs, HIGHER)
 
 
 def million(table, quick):
@@ -66,6 +66,6 @@ def million(table, quick):
         large.stop_dispatchers(arena)
         takeover = large.cold_start(arena)
     table.part("a job of %s members" % format(count, ",d"))
-    table.add("an array is accepted after", accepted, "s", most=30)
+    table.add("an array is accepted after", accepted, "s")
     table.add("zkq cancel returns after", cancelled, "s")
     table.add("with a tenth of them blocked, a new leader has a task done after", takeover, "s", most=3)

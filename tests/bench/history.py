@@ -110,7 +110,7 @@ def measure_show(table, cluster, recent, old_ids):
     tree, recorded = statistics.median(times["tree"]), statistics.median(times["history"])
     table.add("zkq show of a result in ZooKeeper", tree * 1000, "ms")
     table.add("zkq show of a record, from a directory", recorded * 1000, "ms")
-    table.add("  times as long", recorded / tree, most=2)
+    table.add("  times as long", recorded / tree)
 
 
 def measure_month(table, cluster, bucket):

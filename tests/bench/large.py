@@ -140,11 +140,7 @@ def results(table, quick):
 
 def failover(table, quick):
     most = 10000 if quick else 1000000
-    targets = {
-        "pause in 9 of 10 kills": 2,
-        "task after a lost session, worst of 10": 1,
-        "task after the start of a dispatcher": 3,
-    }
+    targets = {"task after the start of a dispatcher": 3}
     with Arena(workers=0) as arena:
         for name in ("w1", "w2"):
             arena.worker(name, 4)

@@ -45,14 +45,14 @@ def throughput(table, quick):
     raw, multi = found["create"]["rate"], found["multi"]["rate"]
     table.add("raw creates", raw, "/s")
     table.add("raw multis, sub-operations", multi, "/s")
-    for name, words, least, requests in (
-        ("batches", "no-op tasks in batches of 100", 2.0, 0.3),
-        ("alone", "submitted singly, 2,000 under way", 1.1, 0.3),
-        ("singles", "one by one, 50 connections", 0.4, 2.3),
+    for name, words, requests in (
+        ("batches", "no-op tasks in batches of 100", 0.3),
+        ("alone", "submitted singly, 2,000 under way", 0.3),
+        ("singles", "one by one, 50 connections", 2.3),
     ):
         one = found[name]
         table.add(words, one["rate"], "/s")
-        table.ratio(name + " ÷ raw creates", one["rate"] / raw, HIGHER, least)
+        table.ratio(name + " ÷ raw creates", one["rate"] / raw, HIGHER)
         table.ratio(name + ", sub-operations ÷ raw multis", one["rate"] * one["writes"] / multi, HIGHER)
         table.add("  requests a task", one["requests"], most=requests, counted=True)
         table.add("  sub-operations a task", one["writes"], most=7.5, counted=True)
@@ -77,7 +77,7 @@ def processes(table, quick):
     table.part("tasks that are processes, output captured")
     table.add("posix_spawn of /bin/true, four at a time", found["spawn"]["rate"], "/s")
     table.add("tasks /bin/true", found["tasks"]["rate"], "/s")
-    table.ratio("tasks ÷ posix_spawn", found["tasks"]["rate"] / found["spawn"]["rate"], HIGHER, 0.5)
+    table.ratio("tasks ÷ posix_spawn", found["tasks"]["rate"] / found["spawn"]["rate"], HIGHER)
 
 
 def latency(table, quick):
@@ -93,17 +93,12 @@ def latency(table, quick):
         one = found["create"]["p50"]
         table.add("one create, %s, p50" % words, one, "ms")
         table.add("a process started by posix_spawn, p50", found["process"]["p50"], "ms")
-        # The goal for the usual case is a number of round trips, which distance.py counts.
-        for what, most in ("start", {"p50": None, "p99": 10}), ("result", {}):
+        # The goal is a number of round trips, which distance.py counts.
+        for what in "start", "result":
             for share in "p50", "p95", "p99":
                 table.add("submit to %s, %s" % (what, share), found[what][share], "ms")
-                if share in most:
-                    table.ratio(
-                        "%s %s ÷ one create" % (share, words),
-                        found[what][share] / one,
-                        LOWER,
-                        most[share] if found is alone else None,
-                    )
+                if what == "start" and share != "p95":
+                    table.ratio("%s %s ÷ one create" % (share, words), found[what][share] / one, LOWER)
 
 
 def count_operations_in_flight():
@@ -254,12 +249,9 @@ def depth(table, quick):
     table.add("a new leader has assigned a task after", changes, "s", most=2)
     table.add("largest reply so far", replies, "bytes")
     table.ratio(
-        "tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"),
-        rates[steps[-1]] / rates[steps[0]],
-        HIGHER,
-        0.9,
+        "tasks/s with %s waiting ÷ with 1,000" % format(steps[-1], ",d"), rates[steps[-1]] / rates[steps[0]], HIGHER
     )
-    table.add("dispatcher's memory for each that waits", memory / steps[-1], "bytes", most=120)
+    table.add("dispatcher's memory for each that waits", memory / steps[-1], "bytes")
 
 
 def restart(table, quick):

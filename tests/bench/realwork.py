@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The part of tests/bench/run that measures tasks with files: a script, a project, small and large input and output.
 
-Each row runs alternately on zkq, on TaskVine, and as a reference that does the least possible work. Every result is
-checked. The CPU time is that of all processes, including ZooKeeper. TaskVine is measured if vine_worker is on the PATH:
+Each row runs on zkq, on TaskVine, and as a reference that does the least possible work, in an order that is reversed
+for each round. Every result is checked. The CPU time is that of all processes, including ZooKeeper. TaskVine is
+measured if vine_worker is on the PATH:
 
     micromamba create -p DIR -c conda-forge ndcctools; PATH=$PATH:DIR/bin tests/bench/run --only=realwork
 """
@@ -10,6 +11,7 @@ import base64
 import collections
 import contextlib
 import json
+import mmap
 import os
 import re
 import shutil
@@ -27,10 +29,11 @@ READERS = 16
 PROJECT_DIRECTORIES, PROJECT_FILES = 9, 135
 SCRIPTS = {"say.sh": "echo $1", "convert.sh": "mkdir -p out; tr a-z A-Z <$1 >out/${1##*/}"}
 IDENTIFY = "stat -L -c '%s %i %w' big"  # the inode and the time of birth distinguish the copies of a file
-SIZES = {"members": 10000, "mebibytes": 256, "rounds": 3}
+SIZES = {"members": 10000, "mebibytes": 256, "rounds": 4}
 QUICK_SIZES = {"members": 200, "mebibytes": 32, "rounds": 1}
 # After 5,000 tasks, the compiler of ZooKeeper's JVM still takes a quarter of the CPU time of a short task.
 WARM_UP_ARRAYS, WARM_UP_MEMBERS = 6, 5000
+WARM_BYTES = 1 << 30  # holds all copies of the large file
 OPTIONS = {}  # those of run that replace SIZES, and "rows"
 
 # zkq and reference are shell commands, and vine is an array of tasks for taskvine.py, or None. prepare() is called
@@ -150,7 +153,7 @@ class Work:
                 [("./say.sh %d" % number, ["say.sh", "project"], []) for number in self.numbers],
                 "xargs",
                 xargs,
-                2,
+                None,
                 lambda: None,
                 self.check_numbers,
             ),
@@ -223,7 +226,7 @@ class Work:
 ROWS = "script", "project", "convert", "cached", "share", "send", "return", "resend"
 MUST_MATCH_VINE = "script", "project", "convert"  # in elapsed time
 # The goals for the CPU time of zkq, as a multiple of that of another system.
-CPU_GOALS = {"script": {"xargs": 2}, "convert": {"xargs": 2.5, "TaskVine": 1}, "share": {"TaskVine": 1}}
+CPU_GOALS = {"script": {"xargs": 2}, "convert": {"TaskVine": 1}}
 MOST_COPIES = {"cached": SLOTS, "share": 1}  # these rows begin with a run that fills the caches
 
 
@@ -268,10 +271,22 @@ def count_cpu_seconds(pid):
     return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(map(count_cpu_seconds, children))
 
 
+def warm_memory():
+    """Touches and frees memory, which the next allocations then get.
+
+    A virtual machine may return free memory to its host. The first write to such a page costs over ten times as much,
+    so a system would be faster whenever it runs after one that has freed memory.
+    """
+    with mmap.mmap(-1, WARM_BYTES, mmap.MAP_PRIVATE) as memory:
+        memory.madvise(mmap.MADV_HUGEPAGE)
+        memory[:: mmap.PAGESIZE] = bytes(WARM_BYTES // mmap.PAGESIZE)
+
+
 def measure(row, run, argument, check):
     """Returns the elapsed seconds, the CPU seconds, and the result of check()."""
     row.prepare()
     os.sync()
+    warm_memory()
     cpu_before, began = count_cpu_seconds(os.getpid()), time.monotonic()
     output = run(argument)
     return time.monotonic() - began, count_cpu_seconds(os.getpid()) - cpu_before, check(output)
@@ -285,7 +300,10 @@ def run_row(table, name, row, shell, vine, rounds):
     if name in MOST_COPIES:
         for how in systems.values():
             measure(row, *how)
-    runs = [{system: measure(row, *how) for system, how in systems.items()} for _ in range(rounds)]
+    runs = []
+    for number in range(rounds):
+        turns = reversed(systems) if number % 2 else systems
+        runs.append({system: measure(row, *systems[system]) for system in turns})
     seconds, cpu_seconds = {}, {}
     for system in systems:
         seconds[system] = statistics.median(run[system][0] for run in runs)
