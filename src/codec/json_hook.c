@@ -13,7 +13,8 @@
 #include "core/model/plan.h"
 #include "core/model/problem.h"
 
-#define BRIEF_VALUE_MAX 256 /* bytes of a field of a short event; longer ones are left out */
+#define BRIEF_VALUE_MAX 256  /* bytes of a field of a short event; longer ones are left out */
+#define NOTIFY_EXIT_FINAL 65 /* the exit status of zkq notify if another attempt cannot succeed (EXIT_DATA) */
 #define HOOK_CLASS_START "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true"
 
 /* class_text_of() gives neither, so no field of a submitted task can select these classes. */
@@ -355,6 +356,9 @@ encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 		.when.at_ms = task->start_at_ms,
 	};
 
+	if (task->target)
+		spec.policy.not_on =
+		    (struct end_set){ .given = true, .exits[NOTIFY_EXIT_FINAL / 64] = 1ULL << NOTIFY_EXIT_FINAL % 64 };
 	task_set_default_durations(&spec);
 	task_omit_defaults(arena, &spec);
 	return task_encode(arena, &spec, len);

@@ -20,6 +20,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		MUST(utf8_printable(subject) && strlen(subject) < 900);
 		for (char *rest = body, *line; (line = strsep(&rest, "\n"));)
 			MUST(utf8_printable(line) && strlen(line) < 900);
+
+		char *chat = notification_chat_text(events, NULL);
+
+		MUST(!strpbrk(chat, "<>&"));
+		free(chat);
 		free(subject);
 		free(body);
 	}

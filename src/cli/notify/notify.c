@@ -1,31 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq notify: delivers the events on its standard input by mail or to a webhook. The tasks that --notify creates run
- * this command, as the queue's user, so it needs neither ZooKeeper nor an access key. A failure is retried by the task.
+ * this command, as the queue's user, so it needs neither ZooKeeper nor an access key. The task retries a failure,
+ * unless the exit code is EXIT_DATA.
  */
 #include "config.h"
 
-#include <errno.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/members.h"
 #include "base/words.h"
 #include "cli/common/cli.h"
+#include "cli/notify/sender.h"
 #include "cli/notify/text.h"
+#include "cli/notify/webhook.h"
 #include "core/util/alloc.h"
 
-#define DELIVERY_TIMEOUT_S 60 /* longer than the greeting delay of a mail server */
 /* subject bytes per encoded word, so that a header line fits into 76 columns (RFC 2047) */
 #define ENCODED_WORD_BYTES 15
-#define REPLY_SHOWN_BYTES 500 /* enough for the error of a chat service, but not for a whole web page */
 #define ID_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 static bool test, dry_run;
@@ -42,62 +38,6 @@ static const struct option_row options[] = {
 	    .help = "link to the web console at this address" },
 	{ 0 },
 };
-
-/* ---- running sendmail and curl ---- */
-
-/* Returns a file in memory that child processes inherit. Unlike a pipe, it can be written before they start. */
-static FILE *
-open_memory_file(void)
-{
-	return xcheck(fdopen(memfd_create("zkq-notify", 0), "w+"));
-}
-
-/* The signal only has to interrupt waitpid(). */
-static void
-on_alarm(int number)
-{
-}
-
-/* Runs a program with input as its standard input. Returns 0, or the exit code after printing an error. */
-static int
-run_program(const char *const *argv, FILE *input, FILE *output, const char *package)
-{
-	posix_spawn_file_actions_t actions;
-	char path[PATH_MAX];
-	int status;
-	pid_t pid;
-
-	/* Only root usually has the directory of sendmail in its PATH. */
-	if (!cli_in_path(argv[0], path))
-		snprintf(path, sizeof path, "/usr/sbin/%s", argv[0]);
-	if (fflush(input) != 0)
-		out_of_memory();
-	rewind(input);
-
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, fileno(input), STDIN_FILENO);
-	posix_spawn_file_actions_adddup2(&actions, fileno(output), STDOUT_FILENO);
-	const int error = posix_spawn(&pid, path, &actions, NULL, (char *const *)argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	if (error)
-		return cli_fail(EXIT_UNAVAILABLE, "NotInstalled", NULL, true,
-		    "cannot run %s: %s; install %s on this machine", argv[0], strerror(error), package);
-
-	sigaction(SIGALRM, &(struct sigaction){ .sa_handler = on_alarm }, NULL);
-	alarm(DELIVERY_TIMEOUT_S);
-	if (waitpid(pid, &status, 0) != pid) {
-		kill(pid, SIGKILL);
-		return cli_fail(EXIT_TEMPORARY, "Timeout", NULL, true,
-		    "%s has not finished within %d s; the message may not have been delivered", argv[0],
-		    DELIVERY_TIMEOUT_S);
-	}
-
-	if (status != 0)
-		return cli_fail(EXIT_TEMPORARY, "NotDelivered", NULL, true,
-		    "not delivered: %s has failed with exit status %d", argv[0],
-		    WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL + WTERMSIG(status));
-	return EXIT_OK;
-}
 
 /* ---- mail ---- */
 
@@ -126,11 +66,13 @@ write_subject(FILE *out, const char *subject)
 }
 
 static int
-send_mail(const char *address, const char *id, const char *subject, const char *body)
+send_mail(const char *address, const char *id, const json_t *events)
 {
 	/* -odi delivers in the foreground: a process that outlived this one would be killed with the task. */
 	const char *const argv[] = { "sendmail", "-i", "-odi", "--", address, NULL };
-	FILE *mail = dry_run ? stdout : open_memory_file();
+	FILE *mail = dry_run ? stdout : sender_open_file();
+	char *subject = notification_subject(events);
+	char *body = notification_body(events, console_url);
 
 	print_format(mail, "To: %s\n", address);
 	write_subject(mail, subject);
@@ -139,10 +81,12 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 	    "Content-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: 8bit\n\n",
 	    id);
 	fwrite(body, 1, strlen(body), mail);
+	free(body);
+	free(subject);
 	if (dry_run)
 		return EXIT_OK;
 
-	const int code = run_program(argv, mail, stderr, "a mail transfer agent such as postfix or msmtp-mta");
+	const int code = sender_run(argv, mail, stderr, "a mail transfer agent such as postfix or msmtp-mta");
 	if (code == EXIT_TEMPORARY && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1)
 		cli_message(
 		    "note: set-user-ID programs, which postfix and exim need, are disabled here; see zkq-notify(1)");
@@ -152,87 +96,22 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 
 /* ---- webhooks ---- */
 
-/*
- * Neutralizes chat markup in place, so that task output cannot end the code block or mention a whole channel, as in
- * "<!channel>".
- */
-static void
-disarm_markup(char *text)
-{
-	for (char *at = text; *at; at++)
-		if (*at == '`')
-			*at = '\'';
-		else if (*at == '<' && at[1] && strchr("!@#", at[1]))
-			*at = '(';
-}
-
-/* Some services reject a message in the body of a reply with status 200. Only the user can interpret that. */
-static void
-print_reply(FILE *reply)
-{
-	char text[REPLY_SHOWN_BYTES + 1] = "";
-	const ssize_t len = pread(fileno(reply), text, REPLY_SHOWN_BYTES, 0);
-
-	for (ssize_t i = 0; i < len; i++)
-		if ((unsigned char)text[i] < ' ')
-			text[i] = ' ';
-	if (len > 0)
-		cli_message("the webhook has replied: %s%s", text, len == REPLY_SHOWN_BYTES ? "..." : "");
-}
-
-/* Returns 0 if the answer has a status of 2xx, or else the exit code after printing an error. */
 static int
-post_json(const char *url, const char *id, FILE *body)
+send_to_webhook(const char *url, const char *id, json_t *events)
 {
-	FILE *config = open_memory_file();
-	FILE *answer = open_memory_file();
-	FILE *reply = open_memory_file();
-	char config_path[32];
-	char reply_path[32] = "/dev/null";
-	char status[4] = "";
-	const char *const argv[] = { "curl", "--disable", "--silent", "--show-error", "--globoff", "--output",
-		reply_path, "--write-out", "%{http_code}", "--header", "Content-Type: application/json", "--header",
-		"Expect:", "--data-binary", "@-", "--config", config_path, NULL };
+	/* Without "parse", Slack would turn each URL and each name such as run.sh into a link. */
+	json_auto_t *message = json_pack("{ss sO ss}", "id", id, "events", events, "parse", "none");
+	FILE *file = dry_run ? stdout : sender_open_file();
+	char *text = notification_chat_text(events, console_url);
 
-	/*
-	 * Pass the URL to curl in a configuration file: it is the webhook's credential, and every user can read a
-	 * command line.
-	 */
-	print_format(config, "url = \"");
-	for (const char *at = url; *at; at++)
-		print_format(config, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
-	print_format(config, "\"\nheader = \"Idempotency-Key: %s\"\n", id);
-	fflush(config);
-	snprintf(config_path, sizeof config_path, "/dev/fd/%d", fileno(config));
-	if (test)
-		snprintf(reply_path, sizeof reply_path, "/dev/fd/%d", fileno(reply));
-
-	int code = run_program(argv, body, answer, "curl");
-	print_reply(reply);
-	if (code == EXIT_OK && (pread(fileno(answer), status, 3, 0) != 3 || status[0] != '2'))
-		code = cli_fail(EXIT_TEMPORARY, "NotDelivered", NULL, true,
-		    "not delivered: the webhook has answered with HTTP status %s; check its URL", status);
-	fclose(config);
-	fclose(answer);
-	fclose(reply);
-	return code;
-}
-
-static int
-send_to_webhook(const char *url, const char *id, char *subject, char *body, json_t *events)
-{
-	json_auto_t *message = json_pack("{ss sO}", "id", id, "events", events);
-	FILE *file = dry_run ? stdout : open_memory_file();
-
-	disarm_markup(subject);
-	disarm_markup(body);
-	put_format(message, "text", "%s\n```\n%s```", subject, body);
+	put_string(message, "text", text);
+	free(text);
 	json_dumpf(message, file, JSON_COMPACT | JSON_REAL_PRECISION(15));
 	fputc('\n', file);
 	if (dry_run)
 		return EXIT_OK;
 
-	const int code = post_json(url, id, file);
+	const int code = webhook_post(url, id, file, test);
 	fclose(file);
 	return code;
 }
@@ -301,19 +180,10 @@ deliver(const char *target, json_t *events)
 {
 	const char *address = find_address(target);
 	char *id = make_message_id();
-	char *subject = notification_subject(events);
-	char *body = notification_body(events, console_url);
-	int code;
-
-	if (address)
-		code = send_mail(address, id, subject, body);
-	else
-		code = send_to_webhook(target, id, subject, body, events);
+	const int code = address ? send_mail(address, id, events) : send_to_webhook(target, id, events);
 
 	if (code == EXIT_OK && !dry_run && !settings.quiet)
 		cli_message("message %s was passed to %s", id, address ? "sendmail" : "the webhook");
-	free(body);
-	free(subject);
 	free(id);
 	return code;
 }

@@ -23,6 +23,8 @@
 #define OUTPUT_LINES 20
 #define DIGEST_OUTPUT_LINES 3
 #define DIGEST_EXAMPLES 20 /* for each error; further tasks are listed only if they have a new name */
+/* Mattermost splits a text of more than 16,383 characters into posts, of which only the first is in a code block. */
+#define CHAT_BYTES 14000
 
 struct labelled_member {
 	const char *label, *key;
@@ -241,25 +243,6 @@ print_summary(FILE *out, const json_t *event)
 	free(text);
 }
 
-static void
-print_link(FILE *out, const json_t *events, const char *url)
-{
-	const json_t *event = json_array_get(events, 0);
-	const bool is_single = !is_digest(events);
-	int len = (int)strlen(url);
-
-	assert(len > 0);
-	if (url[len - 1] == '/')
-		len--;
-
-	if (is_single && get_string(event, "id"))
-		print_line(out, "Console:      %.*s/task/%s", len, url, get_string(event, "id"));
-	else if (is_single && get_string(event, "schedule"))
-		print_line(out, "Console:      %.*s/schedules", len, url);
-	else
-		print_line(out, "Console:      %.*s/", len, url);
-}
-
 /* Returns a member for use in a proposed command. A worker writes the events, and no real id or name needs quotes. */
 static const char *
 get_word(const json_t *event, const char *key, const char *absent)
@@ -267,6 +250,22 @@ get_word(const json_t *event, const char *key, const char *absent)
 	const char *word = get_string(event, key);
 
 	return word && shell_is_plain(word) ? word : absent;
+}
+
+/* Returns the new URL of the page that shows the events. */
+static char *
+format_link(const json_t *events, const char *url)
+{
+	const json_t *event = is_digest(events) ? NULL : json_array_get(events, 0);
+	const char *id = get_word(event, "id", NULL);
+	int len = (int)strlen(url);
+
+	assert(len > 0);
+	if (url[len - 1] == '/')
+		len--;
+	if (id)
+		return xasprintf("%.*s/task/%s", len, url, id);
+	return xasprintf("%.*s/%s", len, url, get_string(event, "schedule") ? "schedules" : "");
 }
 
 static void
@@ -474,8 +473,77 @@ notification_body(const json_t *events, const char *console_url)
 		print_digest(out, events);
 	else
 		print_event(out, json_array_get(events, 0));
-	if (console_url && *console_url)
-		print_link(out, events, console_url);
+	if (console_url && *console_url) {
+		char *link = format_link(events, console_url);
+
+		print_line(out, "Console:      %s", link);
+		free(link);
+	}
 	fclose(out);
+	return xcheck(text);
+}
+
+/*
+ * Returns what stands for a character in chat text, or NULL if the character is harmless. Slack and Mattermost find
+ * links and mentions between angle brackets even in code. They have no escape in common: Mattermost would show "&lt;".
+ */
+static const char *
+find_substitute(char character)
+{
+	switch (character) {
+	case '`':
+		return "'";
+	case '<':
+		return "\uff1c";
+	case '>':
+		return "\uff1e";
+	case '&':
+		return "\uff06";
+	default:
+		return NULL;
+	}
+}
+
+/* Prints text for use in a code span or block. Omits the lines that would begin after CHAT_BYTES of output. */
+static void
+print_as_code(FILE *out, const char *text)
+{
+	for (const char *at = text; *at; at++) {
+		const char *substitute = find_substitute(*at);
+
+		if (substitute)
+			print_format(out, "%s", substitute);
+		else
+			fputc(*at, out);
+		if (*at == '\n' && at[1] && ftell(out) > CHAT_BYTES) {
+			print_format(out, "...\n");
+			return;
+		}
+	}
+}
+
+char *
+notification_chat_text(const json_t *events, const char *console_url)
+{
+	char *subject = notification_subject(events);
+	char *body = notification_body(events, NULL);
+	char *text;
+	size_t len;
+	FILE *out = xcheck(open_memstream(&text, &len));
+
+	print_format(out, "`");
+	print_as_code(out, subject);
+	print_format(out, "`\n```\n");
+	print_as_code(out, body);
+	print_format(out, "```\n");
+	if (console_url && *console_url) {
+		char *link = format_link(events, console_url);
+
+		print_line(out, "<%s>", link);
+		free(link);
+	}
+	fclose(out);
+	free(body);
+	free(subject);
 	return xcheck(text);
 }

@@ -31,6 +31,7 @@ class Receivers:
 
     def __init__(self):
         self.mails, self.posts, self.refused, self.status, self.on_post = [], [], [], 200, lambda: None
+        self.reply = b'{"errcode":\n7}\x1b'
 
     def __enter__(self):
         if not SMTP or not shutil.which("msmtp") or not shutil.which("curl"):
@@ -47,7 +48,7 @@ class Receivers:
                     receivers.refused.append(body["id"])
                 self.send_response(status)
                 self.end_headers()
-                self.wfile.write(b'{"errcode":\n7}\x1b')
+                self.wfile.write(receivers.reply)
 
             def log_message(self, *_):
                 pass
@@ -179,7 +180,7 @@ class Delivery(unittest.TestCase):
                 mail["Subject"], "zkq: " + "\u00dcber" * 20 + "\\x0d\\x0aBcc: x@example.org failed: exit 2"
             )
             self.assertIn("  last", mail.get_content())
-            self.assertEqual((to.posts[0]["text"].count("`"), to.posts[0]["text"].count("<!")), (6, 0))
+            self.assertEqual((to.posts[0]["text"].count("`"), to.posts[0]["text"].count("<!")), (8, 0))
             for target in (
                 "mailto:-oQ/tmp",
                 "mailto:a@b\nBcc: c@d",
@@ -205,7 +206,7 @@ class Delivery(unittest.TestCase):
                 (post["path"], post["id"], post["headers"]["Idempotency-Key"], post["events"]),
                 ('/hooks/t0ken?a=[1]"', "q.1.hook", "q.1.hook", [failure()]),
             )
-            self.assertTrue(post["text"].startswith("zkq: backup failed: exit 2\n"), post)
+            self.assertTrue(post["text"].startswith("`zkq: backup failed: exit 2`\n"), post)
             self.assertNotIn(to.url.encode(), seen[0])
             self.assertIn('has replied: {"errcode": 7} \n', to.notify("--test", to.url).stderr)
             for to.status in (302, 404, 500):
@@ -542,6 +543,17 @@ class Alerts(unittest.TestCase):
             self.wait_until_idle(cluster)
             (mail,), (post,) = to.mails, to.posts
             self.assertEqual({mail["Message-ID"], post["id"]}, set(to.refused))
+
+    def test_rejected_notification_is_a_problem_and_is_not_retried(self):
+        with Receivers() as to, Cluster() as cluster:
+            to.reply = b'{"errcode":43002,"errmsg":"missing msgtype"}'
+            self.start(cluster, to)
+            self.zkq(cluster, "submit", "--notify=" + to.url, "--", "false")
+            cluster.wait(lambda: to.posts, 60, "the notification")
+            self.assertEqual(cluster.result(to.posts[0]["id"])["exit"], 65)
+            self.wait_until_idle(cluster)
+            self.assertEqual(len(to.posts), 1)
+            self.assertIn("missing msgtype", cluster.zkq("doctor").stdout)
 
     @stories.slow
     def test_failure_storm_is_summarized(self):
