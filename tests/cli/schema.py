@@ -46,7 +46,14 @@ SPEC = closed(merged(PUBLISHED, load("console.json")))
 OPERATIONS = methods_of(SPEC)
 ERROR = {"$ref": "#/components/schemas/ErrorReply"}
 # Output that commands produce without a method.
-COMMAND_SCHEMAS = ("zkq.config/1", "zkq.cron.apply/1", "zkq.cron.yaml/1", "zkq.token/1")
+COMMAND_SCHEMAS = (
+    "zkq.config/1",
+    "zkq.cron.apply/1",
+    "zkq.cron.pause/1",
+    "zkq.cron.resume/1",
+    "zkq.cron.yaml/1",
+    "zkq.token/1",
+)
 
 
 def resolve(value, spec=SPEC):

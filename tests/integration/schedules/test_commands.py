@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the zkq cron commands on a real ensemble, with and without a dispatcher."""
 import json
+import os
 import unittest
 
 from harness import stories
@@ -29,6 +30,92 @@ class Cron(unittest.TestCase):
                     "cron", "set", "report", "--replace", "--at=@yearly", "--overlap=allow", *options, "true"
                 )
                 self.assertEqual(done.returncode, 0, done.stderr)
+
+    @stories.sanitized
+    def test_maintenance_window(self):
+        """pause --all and resume --all change only the schedules of their own window."""
+        with Cluster() as cluster:
+
+            def zkq(*words, code=0):
+                done = cluster.zkq("cron", *words)
+                self.assertEqual(done.returncode, code, done.stderr)
+                return done
+
+            def outcomes(*words, code=0):
+                items = json.loads(zkq(*words, "--json", code=code).stdout)["items"]
+                return {"%(queue)s/%(name)s" % item: item["outcome"] for item in items}
+
+            def paused():
+                items = json.loads(zkq("list", "--json").stdout)["items"]
+                return {"%(queue)s/%(name)s" % item: item.get("paused_reason") for item in items if item["paused"]}
+
+            leader = cluster.dispatcher("d1")
+            cluster.ready(0)
+            window = ["--all", "--reason=the upgrade"]
+            self.assertIn("0 schedules paused", zkq("pause", *window).stderr)
+            cluster.zkq("queue", "create", "other")
+            for queue, name in ("default", "a"), ("other", "a"), ("default", "broken"), ("default", "silent"):
+                zkq("set", name, "-Q", queue, "--at=@yearly", "true")
+            zkq("set", "stored", "--at=never", "true")
+            zkq("pause", "broken", "--reason=bug")
+            zkq("pause", "silent")
+            earlier = paused()
+            others = dict.fromkeys(earlier, "other_reason")
+
+            self.assertEqual(outcomes("pause", *window, "-Qother"), {"other/a": "paused"})
+            self.assertEqual(outcomes("pause", *window), {"default/a": "paused", "other/a": "unchanged", **others})
+            self.assertEqual(paused(), {"default/a": "the upgrade", "other/a": "the upgrade", **earlier})
+            self.assertEqual(
+                outcomes("resume", "--all", "--reason=typo", "-Qother", code=1), {"other/a": "other_reason"}
+            )
+            self.assertEqual(
+                zkq("resume", *window).stderr.splitlines(),
+                [
+                    "zkq cron: broken in queue default: stays paused for another reason: bug",
+                    "zkq cron: silent in queue default: stays paused for another reason: none was given",
+                    "zkq cron: 2 schedules resumed; runs that were due during the pause are skipped",
+                ],
+            )
+            self.assertEqual(paused(), earlier)
+            self.assertIn("no schedule is paused with the reason", zkq("resume", *window, code=1).stderr)
+
+            # An error that every schedule would have is reported once.
+            done = zkq("pause", "--all", "-q", "--reason=" + "x" * 257, code=64)
+            self.assertEqual(len(done.stderr.splitlines()), 2, done.stderr)
+            for words in ["--all"], ["--all", "--reason="], [*window, "a"], [], ["a", "b"]:
+                zkq("pause", *words, code=64)
+            zkq("resume", "broken", "--reason=bug", code=64)
+            self.assertEqual(paused(), earlier)
+
+            leader.terminate()
+            self.assertEqual(zkq("pause", "-q", *window).stderr, "")
+            self.assertIn("2 schedules resumed; there is no leader", zkq("resume", *window).stderr)
+
+    @stories.direct
+    def test_maintenance_window_with_few_rights(self):
+        """The schedules that the keys may change are paused, and the others are reported."""
+        with Cluster() as cluster:
+            cluster.environment["ZKQ_CONFIG"] = cluster.folder + "/zkq.conf"
+            open(cluster.environment["ZKQ_CONFIG"], "w", encoding="utf-8").close()
+            self.assertEqual(cluster.zkq("admin", "init").returncode, 0)
+            cluster.dispatcher("d1")
+            cluster.wait(lambda: cluster.zkq("queue", "show", "default").returncode == 0, 30, "the default queue")
+            self.assertEqual(cluster.zkq("queue", "create", "team").returncode, 0)
+            self.assertEqual(cluster.zkq("admin", "key", "team", "--new").returncode, 0)
+            for queue in "default", "team":
+                self.assertEqual(cluster.zkq("cron", "set", "a", "-Q", queue, "--at=@yearly", "true").returncode, 0)
+            with open(cluster.folder + "/two", "w", encoding="utf-8") as two:
+                for key in "read", "team":
+                    with open(cluster.folder + "/keys/" + key, encoding="utf-8") as file:
+                        two.write(file.read())
+            os.chmod(two.name, 0o600)
+            done = cluster.zkq("cron", "pause", "--all", "--reason=r", "--json", "--auth-file=" + two.name)
+            self.assertEqual(done.returncode, 77, done.stderr)
+            self.assertIn("not all schedules were paused", done.stderr)
+            self.assertEqual(
+                [(item["queue"], item["outcome"], "error" in item) for item in json.loads(done.stdout)["items"]],
+                [("default", "failed", True), ("team", "paused", False)],
+            )
 
     @stories.sanitized
     @stories.short
