@@ -13,6 +13,7 @@ libworkerd_a_SOURCES = \
 	%D%/common/stager_protocol.c %D%/common/stager_protocol.h \
 	%D%/common/transfer_protocol.h \
 	%D%/common/upload_marker.c %D%/common/upload_marker.h \
+	%D%/common/variables.c %D%/common/variables.h \
 	%D%/root/keeper/keeper.c %D%/root/keeper/keeper.h \
 	%D%/root/runner/attempt/attempt.c %D%/root/runner/attempt/attempt.h \
 	%D%/root/runner/attempt/attempt_outcome.c %D%/root/runner/attempt/attempt_outcome.h \

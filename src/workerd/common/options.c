@@ -25,6 +25,7 @@
 #include "io/self.h"
 #include "workerd/common/processes.h"
 #include "workerd/common/secrets.h"
+#include "workerd/common/variables.h"
 
 #define SLOTS_MAX 4096
 #define LOAD_MAX 1000
@@ -194,6 +195,13 @@ static const struct option_row rows[] = {
 	    .live = true,
 	    .check = secrets_check,
 	    .help = "secrets that tasks of these queues can request with --secret (default: none)" },
+	{ .name = "env-file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &worker_options.env_file,
+	    .section = "worker",
+	    .live = true,
+	    .help = "variables for all tasks without an --image, with one NAME=VALUE on each line (default: none)" },
 	{ .name = "image-command",
 	    .argument = "COMMAND",
 	    .kind = OPTION_TEXT,
@@ -503,7 +511,7 @@ worker_options_read(int argc, char **argv, bool with_files, bool with_credential
 	if (!daemon_options.check)
 		return -1;
 	daemon_options_print(&command, stdout);
-	return EXIT_OK;
+	return variables_load(options->env_file) ? EXIT_OK : EXIT_CONFIG;
 }
 
 bool

@@ -28,6 +28,7 @@ struct worker_options {
 	double max_load;           /* maximum load average per CPU; 0 = no limit */
 	uint64_t cache_bytes;
 	uint64_t min_memory_bytes, min_disk_bytes; /* free memory and disk space required to accept tasks */
+	const char *env_file;                      /* NULL or "" = none */
 	const char *health_command;                /* NULL = none */
 	char state_dir[1024], work_dir[1024];      /* work_dir "" = the home directory of the task's user */
 	const char *http_address;                  /* NULL = the local address of the ZooKeeper connection */
@@ -47,8 +48,8 @@ extern struct worker_options worker_options;
  */
 int worker_options_read(int argc, char **argv, bool with_files, bool with_credential);
 /*
- * Reloads the configuration files. The log settings, the drain deadline, and the queues with their users can change.
- * Returns false if the files are invalid.
+ * Reloads the configuration files. The log settings, the drain deadline, the name of the env-file, and the queues with
+ * their users can change. Returns false if the files are invalid.
  */
 bool worker_options_reload(void);
 /* Returns the command line for helper processes, which do not read configuration files; see struct helper_conf. */

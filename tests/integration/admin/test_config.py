@@ -135,6 +135,102 @@ class Reload(unittest.TestCase):
         )
 
 
+class Variables(unittest.TestCase):
+    """The env-file of a worker."""
+
+    def save(self, cluster, text):
+        self.path = cluster.folder + "/task.env"
+        with open(self.path, "wb") as file:
+            file.write(text)
+        os.chmod(self.path, 0o600)
+        configure(cluster, "[worker]\nenv-file = %s\n" % self.path)
+
+    def printenv(self, cluster, *names, options=()):
+        return cluster.zkq("run", *options, "--", "printenv", *names).stdout.splitlines()
+
+    @stories.sanitized
+    def test_variables_and_reload(self):
+        with Cluster() as cluster:
+            lines = [b"\xef\xbb\xbfA=first", b"# comment", b"", b'AB="a b"', b"A='$x' ", b"PATH=/no", b"PATH=/opt/x"]
+            self.save(cluster, b"\r\n".join([*lines, b"LANG=other", b"PASSWORD=public"]))
+            with open(cluster.folder + "/password", "w", encoding="utf-8") as file:
+                file.write("secret")
+            os.chmod(file.name, 0o600)
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", extra=["--image-command=env --chdir", "--secrets=PASSWORD=" + file.name])
+            cluster.ready(1)
+            path = cluster.environment["PATH"]
+            self.assertEqual(
+                self.printenv(cluster, "A", "AB", "LANG", "PATH"), ["$x", "a b", "other", "/opt/x:" + path]
+            )
+            own = ["-eA=own", "-ePATH=/usr/bin", "--secret=PASSWORD"]
+            self.assertEqual(
+                self.printenv(cluster, "A", "PATH", "PASSWORD", options=own), ["own", "/usr/bin", "secret"]
+            )
+            self.assertEqual(self.printenv(cluster, "A", "PATH", options=["--image=/usr"]), [path])
+            pipeline = 'stages:\n  a: {env: {B: $AB/c}, shell: \'test "$B" = "a b/c"\'}\n'
+            done = cluster.zkq("submit", "--wait", "--file=-", text=pipeline)
+            self.assertEqual(done.returncode, 0, done.stderr)
+
+            self.save(cluster, b"A=second\nB\n")
+            worker.signal(signal.SIGHUP)
+            cluster.wait(lambda: "keep getting the previous variables" in worker.log(), 30, "the error is logged")
+            self.assertIn("task.env, line 2: not of the form NAME=VALUE", worker.log())
+            self.assertEqual(self.printenv(cluster, "A"), ["$x"])
+
+            self.save(cluster, b"A=third\nPATH=\n")
+            worker.signal(signal.SIGHUP)
+            cluster.wait(lambda: self.printenv(cluster, "A", "AB", "PATH") == ["third", path], 30, "the reload")
+            configure(cluster, "")
+            worker.signal(signal.SIGHUP)
+            cluster.wait(lambda: self.printenv(cluster, "A", "PATH") == [path], 30, "the variables are gone")
+
+    def test_notification_passes_the_proxy(self):
+        with Cluster() as cluster, socket.create_server(("127.0.0.1", 0)) as proxy:
+            address = "127.0.0.1:%d" % proxy.getsockname()[1]
+            self.save(cluster, b"https_proxy=http://%s\nPATH=/opt/x\n" % address.encode())
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            cluster.submit("--notify=https://%s/hook" % address, "false")
+            proxy.settimeout(60)
+            with proxy.accept()[0] as connection, connection.makefile("rb") as request:
+                self.assertEqual(request.readline().split()[:2], [b"CONNECT", address.encode()])
+
+    def test_invalid_file_prevents_the_start(self):
+        def assert_refused(message):
+            done = Reload.check(cluster, "zkq-worker", cluster.environment)
+            self.assertEqual(done.returncode, 78)
+            self.assertIn("env-file " + self.path + message, done.stderr)
+            self.assertNotIn("hunter2", done.stderr)
+
+        with Cluster() as cluster:
+            most = b"".join(b"V%d=1\n" % number for number in range(256))
+            self.save(cluster, most + b"V0=again\n")
+            self.assertEqual(Reload.check(cluster, "zkq-worker", cluster.environment).returncode, 0)
+            for text, message in (
+                (most + b"A=1\n", ", line 257: the file can have at most 256 variables"),
+                (b"ZKQ_ID=1\n", ", line 1: ZKQ_ID: a name must not begin with ZKQ_"),
+                (b"#\nPATH=/hunter2:$PATH\n", ", line 2: PATH: variables are not expanded"),
+                (b'A="hunter2\n', ", line 1: A: the closing quote is missing"),
+                ("A=hunter2\n".encode("utf-16"), ", line 1: "),
+                (b"#\n" * (2**19 + 1), ", line 524289: the input is too large"),
+            ):
+                self.save(cluster, text)
+                assert_refused(message)
+            if os.geteuid() == 0:
+                self.save(cluster, b"A=1\n")
+                os.chmod(self.path, 0o666)
+                assert_refused(": ")
+            os.remove(self.path)
+            assert_refused(": ")
+            os.mkfifo(self.path, 0o600)
+            assert_refused(": not a regular file")
+            worker = cluster.worker("w1")
+            worker.expected = True
+            self.assertEqual(worker.process.wait(60), 78)
+
+
 class Manager:
     """The service manager's end of NOTIFY_SOCKET."""
 

@@ -16,6 +16,7 @@
 #include "codec/path.h"
 #include "codec/template.h"
 #include "io/process_mark.h"
+#include "workerd/common/variables.h"
 #include "workerd/root/runner/attempt/task_io.h"
 #include "workerd/root/user_lookup/users.h"
 
@@ -56,6 +57,30 @@ set_variable(const char **list, size_t fixed, size_t *count, const char *entry)
 	list[(*count)++] = entry;
 }
 
+static size_t
+count_entries(const char *const *list)
+{
+	size_t count = 0;
+
+	while (list[count])
+		count++;
+	return count;
+}
+
+/* Adds the variables of the env-file to a list whose entry at the index fixed is the worker's PATH. */
+static void
+add_worker_variables(struct arena *arena, const char **list, size_t fixed, size_t *count)
+{
+	assert(same_name(list[fixed], "PATH"));
+	for (const char *const *entry = variables_get(); *entry; entry++) {
+		if (!same_name(*entry, "PATH"))
+			set_variable(list, fixed, count, arena_string(arena, *entry));
+		/* Notifications need the worker's PATH for zkq(1). An empty element would be the current directory. */
+		else if ((*entry)[sizeof "PATH"])
+			list[fixed] = arena_printf(arena, "%s:%s", *entry, list[fixed] + sizeof "PATH");
+	}
+}
+
 /* Formats an amount in thousandths without trailing zeros, such as "2" or "0.5". */
 static const char *
 format_amount(struct arena *arena, int64_t thousandths)
@@ -90,11 +115,11 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 	const char *const of_user[] = { user ? user->home : NULL, name, name, user ? user->shell : NULL };
 	const struct task_id id = task_id_of(claim->queue, claim->seg, claim->task.token);
 	char id_text[ID_MAX + 1], fence[33];
-	size_t count = 0, wanted = 0;
+	const size_t wanted = spec->env ? count_entries(spec->env) : 0;
+	const size_t most = OWN_COUNT + INHERITED_COUNT + count_entries(variables_get()) + wanted;
+	const char **list = arena_alloc(arena, (most + 1) * sizeof *list);
+	size_t count = 0;
 
-	while (spec->env && spec->env[wanted])
-		wanted++;
-	const char **list = arena_alloc(arena, (OWN_COUNT + INHERITED_COUNT + wanted + 1) * sizeof *list);
 	id_write(&id, id_text);
 	fence_write(claim->fence, fence);
 	list[count++] =
@@ -143,6 +168,8 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		if (value)
 			list[count++] = arena_printf(arena, "%s=%s", inherited[i], value);
 	}
+	if (!spec->image)
+		add_worker_variables(arena, list, fixed, &count);
 	for (size_t i = 0; i < wanted; i++)
 		set_variable(list, fixed, &count, spec->env[i]);
 	list[count] = NULL;
@@ -152,16 +179,6 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 			*path = list[i] + 5;
 	}
 	return list;
-}
-
-static size_t
-count_entries(const char *const *list)
-{
-	size_t count = 0;
-
-	while (list[count])
-		count++;
-	return count;
 }
 
 const char *const *
