@@ -112,6 +112,20 @@ START_TEST(adds_detected_gpus)
 }
 END_TEST
 
+/* Without gpus_count(), no AMD device is known. */
+START_TEST(nvidia_devices_get_only_their_variables)
+{
+	struct arena arena = { 0 };
+
+	unsetenv("CUDA_DEVICE_ORDER");
+	const char *const *list = gpus_variables(&arena, &(struct grant){ 0 });
+	ck_assert_str_eq(list[0], "CUDA_VISIBLE_DEVICES=");
+	ck_assert_str_eq(list[1], "CUDA_DEVICE_ORDER=PCI_BUS_ID");
+	ck_assert_ptr_null(list[2]);
+	arena_free(&arena);
+}
+END_TEST
+
 static const char *const bad_resources[] = {
 	"",
 	",",
@@ -178,6 +192,7 @@ main(void)
 
 	tcase_add_test(tcase, reads_resources_and_labels);
 	tcase_add_loop_test(tcase, adds_detected_gpus, 0, sizeof gpu_cases / sizeof *gpu_cases);
+	tcase_add_test(tcase, nvidia_devices_get_only_their_variables);
 	tcase_add_loop_test(tcase, refuses_resources, 0, sizeof bad_resources / sizeof *bad_resources);
 	tcase_add_loop_test(tcase, refuses_labels, 0, sizeof bad_labels / sizeof *bad_labels);
 	suite_add_tcase(suite, tcase);

@@ -18,7 +18,10 @@ AMD = (
     "for minor in 0 128 129 130; do node=/sys/class/kfd/kfd/topology/nodes/$n; n=$((n + 1)); mkdir -p $node; "
     "printf 'simd_count 4\\ndrm_render_minor %d\\nhive_id 0\\n' $minor > $node/properties; done"
 )
-PRINT = 'echo "cuda=${CUDA_VISIBLE_DEVICES-unset} rocr=${ROCR_VISIBLE_DEVICES-unset}"'
+PRINT = (
+    "echo ${CUDA_VISIBLE_DEVICES+cuda=$CUDA_VISIBLE_DEVICES} ${ROCR_VISIBLE_DEVICES+rocr=$ROCR_VISIBLE_DEVICES} "
+    "${HIP_VISIBLE_DEVICES+hip=$HIP_VISIBLE_DEVICES}"
+)
 
 
 class Machines(Cluster):
@@ -55,18 +58,20 @@ class Gpus(unittest.TestCase):
             cluster.worker_with("true", "none")
             cluster.ready(4)
             self.assertEqual([cluster.offered(name) for name in ("nvidia", "amd", "named", "none")], [2, 2, 1, None])
-            self.assertEqual(cluster.visible("nvidia", "--gpus=2"), "cuda=0,1 rocr=0,1")
-            self.assertEqual(cluster.visible("named", "--gpus=1"), "cuda=GPU-5f3a rocr=GPU-5f3a")
+            self.assertEqual(cluster.visible("nvidia", "--gpus=2"), "cuda=0,1")
+            self.assertEqual(cluster.visible("amd", "--gpus=2"), "rocr=0,1 hip=0,1")
+            self.assertEqual(cluster.visible("named", "--gpus=1"), "cuda=GPU-5f3a")
             submitted = ("-e", "CUDA_VISIBLE_DEVICES=1", "-e", "ROCR_VISIBLE_DEVICES=1")
-            self.assertEqual(cluster.visible("nvidia", *submitted), "cuda= rocr=")
-            self.assertEqual(cluster.visible("none"), "cuda=unset rocr=unset")
+            self.assertEqual(cluster.visible("nvidia", *submitted), "cuda= rocr=1")
+            self.assertEqual(cluster.visible("amd", *submitted), "cuda=1 rocr= hip=")
+            self.assertEqual(cluster.visible("none"), "")
             self.assertEqual(cluster.visible("none", *submitted), "cuda=1 rocr=1")
-            for worker, second in (("nvidia", "cuda=1 rocr=1"), ("amd", "cuda=0 rocr=1")):
+            for worker, held, second in ("nvidia", "cuda=0", "cuda=1"), ("amd", "rocr=0 hip=0", "rocr=1 hip=0"):
                 first = Ledger(cluster.folder, worker)
                 (task,) = cluster.submit(
                     "--where=worker==" + worker, "--gpus=1", "--shell", "%s > %s; exec sleep 1000" % (PRINT, first.path)
                 )
-                self.assertEqual(cluster.wait(first.lines, 30, "the first task runs"), [["cuda=0", "rocr=0"]])
+                self.assertEqual(cluster.wait(first.lines, 30, "the first task runs"), [held.split()])
                 self.assertEqual(cluster.visible(worker, "--gpus=1"), second)
                 cluster.zkq("cancel", task)
 
@@ -79,9 +84,9 @@ class Gpus(unittest.TestCase):
             cluster.worker_with(AMD, "hip", variables="ROCR_VISIBLE_DEVICES=1,0 HIP_VISIBLE_DEVICES=0")
             cluster.ready(4)
             self.assertEqual([cluster.offered(name) for name in ("second", "hidden", "rocr", "hip")], [1, None, 1, 1])
-            self.assertEqual(cluster.visible("second", "--gpus=1", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda=1 rocr=1")
-            self.assertEqual(cluster.visible("hidden", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda= rocr=")
-            self.assertEqual([cluster.visible(name, "--gpus=1") for name in ("rocr", "hip")], ["cuda=0 rocr=1"] * 2)
+            self.assertEqual(cluster.visible("second", "--gpus=1", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda=1")
+            self.assertEqual(cluster.visible("hidden", "-e", "CUDA_VISIBLE_DEVICES=0"), "cuda=")
+            self.assertEqual([cluster.visible(name, "--gpus=1") for name in ("rocr", "hip")], ["rocr=1 hip=0"] * 2)
 
     def test_coordinator_sees_no_devices(self):
         """As with the systemd units, whose coordinator has PrivateDevices=yes."""
@@ -92,4 +97,4 @@ class Gpus(unittest.TestCase):
             cluster.wait(lambda: os.path.exists(socket), 30, "the runner listens")
             cluster.worker_with("true", "w1", "--attach=" + socket)
             cluster.ready(1)
-            self.assertEqual(cluster.visible("w1", "--gpus=2"), "cuda=1,0 rocr=1,0")
+            self.assertEqual(cluster.visible("w1", "--gpus=2"), "cuda=1,0")

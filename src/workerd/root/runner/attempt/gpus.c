@@ -137,20 +137,25 @@ renumber_devices(struct arena *arena, const char *devices)
 const char *const *
 gpus_variables(struct arena *arena, const struct grant *grant)
 {
-	const char **list = arena_alloc(arena, 4 * sizeof *list);
+	const char **list = arena_alloc(arena, 3 * sizeof *list);
 	const char *devices = "", *order = getenv("CUDA_DEVICE_ORDER");
 
 	for (int i = 0; i < grant->need.resources.count; i++)
 		if (strcmp(grant->need.resources.list[i].name, GPU) == 0 && grant->units[i])
 			devices = grant->units[i];
-	list[0] = arena_printf(arena, "ROCR_VISIBLE_DEVICES=%s", devices);
-	/* AMD's HIP also reads CUDA_VISIBLE_DEVICES, as indexes into the devices that ROCR_VISIBLE_DEVICES leaves. */
-	list[1] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s",
-	    has_amd_gpus && *devices ? renumber_devices(arena, devices) : devices);
+	/* Some frameworks refuse to start if they find the variables of both makers. */
+	if (has_amd_gpus) {
+		list[0] = arena_printf(arena, "ROCR_VISIBLE_DEVICES=%s", devices);
+		/* HIP numbers the devices that ROCr leaves. */
+		list[1] =
+		    arena_printf(arena, "HIP_VISIBLE_DEVICES=%s", *devices ? renumber_devices(arena, devices) : "");
+		return list;
+	}
+	list[0] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s", devices);
 	/*
 	 * All tasks must number the devices as the worker's own CUDA_VISIBLE_DEVICES does, or two tasks could refer to
 	 * the same device by different numbers.
 	 */
-	list[2] = arena_printf(arena, "CUDA_DEVICE_ORDER=%s", order ? order : "PCI_BUS_ID");
+	list[1] = arena_printf(arena, "CUDA_DEVICE_ORDER=%s", order ? order : "PCI_BUS_ID");
 	return list;
 }

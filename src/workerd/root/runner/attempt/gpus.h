@@ -20,6 +20,7 @@ int gpus_count(void);
 const char *gpus_given(struct arena *arena, int detected);
 /*
  * Returns the "NAME=VALUE" entries that restrict a task to the GPUs in grant, the resources assigned to it. If the
- * grant has no GPU, the entries hide all of them. The list is in arena and ends with NULL.
+ * grant has no GPU, the entries hide all of them. They are AMD's variables if gpus_count() has found AMD GPUs, and
+ * otherwise NVIDIA's. The list is in arena and ends with NULL.
  */
 const char *const *gpus_variables(struct arena *arena, const struct grant *grant);
