@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cgroup.c: per-task control groups (cgroup v2).
+ * cgroup.c: per-task control groups (cgroup v2), and the limits of our own group (also v1).
  */
 #include "config.h"
 
@@ -93,10 +93,38 @@ enum mount_state {
 	MOUNT_FOUND
 };
 
-/* Finds the first accessible mount of the hierarchy, and the group that is at its top. */
-static enum mount_state
-find_mount(char directory[PATH_MAX], char top[PATH_MAX])
+/* Returns whether a list such as "rw,cpu,cpuacct" has this controller. */
+static bool
+lists_controller(const char *list, const char *controller)
 {
+	const size_t len = strlen(controller);
+
+	for (const char *at = list; (at = strstr(at, controller)); at += len)
+		if ((at == list || at[-1] == ',') && (at[len] == ',' || at[len] == '\0'))
+			return true;
+	return false;
+}
+
+/* Returns whether a line of mountinfo describes the hierarchy; see find_mount(). */
+static bool
+is_hierarchy(const char *line, const char *controller)
+{
+	const char *type = strstr(line, controller ? " - cgroup " : " - cgroup2 ");
+	char options[256];
+
+	if (!type || !controller)
+		return type != NULL;
+	return sscanf(type, " - cgroup %*s %255s", options) == 1 && lists_controller(options, controller);
+}
+
+/*
+ * Finds the first accessible mount of a hierarchy, and the group that is at its top. controller selects one of cgroup
+ * v1, and is NULL for that of v2.
+ */
+static enum mount_state
+find_mount(const char *controller, char directory[PATH_MAX], char top[PATH_MAX])
+{
+	const long magic = controller ? CGROUP_SUPER_MAGIC : CGROUP2_SUPER_MAGIC;
 	FILE *file = fopen("/proc/self/mountinfo", "re");
 	enum mount_state state = MOUNT_NONE;
 	char line[PATH_MAX + 256];
@@ -105,12 +133,11 @@ find_mount(char directory[PATH_MAX], char top[PATH_MAX])
 	if (!file)
 		return MOUNT_HIDDEN;
 	while (state != MOUNT_FOUND && fgets(line, sizeof line, file)) {
-		if (!strstr(line, " - cgroup2 ") || sscanf(line, "%*s %*s %*s %4095s %4095s", top, directory) != 2)
+		if (!is_hierarchy(line, controller) || sscanf(line, "%*s %*s %*s %4095s %4095s", top, directory) != 2)
 			continue;
 		unescape_path(top);
 		unescape_path(directory);
-		state = statfs(directory, &system) == 0 && system.f_type == CGROUP2_SUPER_MAGIC ? MOUNT_FOUND
-												: MOUNT_HIDDEN;
+		state = statfs(directory, &system) == 0 && system.f_type == magic ? MOUNT_FOUND : MOUNT_HIDDEN;
 	}
 	fclose(file);
 	return state;
@@ -148,23 +175,14 @@ mount_hierarchy(void)
 	return WIFEXITED(status) ? WEXITSTATUS(status) : EPERM; /* a seccomp filter may kill the child */
 }
 
-/* Writes the directory of our own group to path. Returns false if there is no cgroup v2 hierarchy. */
+/* Writes the directory of a group to path. Returns false if its hierarchy is not mounted; see find_mount(). */
 static bool
-own_group(char *path, size_t size)
+locate_group(const char *controller, const char *group, char *path, size_t size)
 {
-	char line[PATH_MAX + 256], directory[PATH_MAX], top[PATH_MAX];
-	char *group = cached_group;
-	FILE *file = *group ? NULL : fopen(proc_file, "re");
+	char directory[PATH_MAX], top[PATH_MAX];
 
-	while (file && !*group && fgets(line, sizeof line, file))
-		sscanf(line, "0::%4095[^\n]", group);
-	if (file)
-		fclose(file);
-	if (!*group || find_mount(directory, top) != MOUNT_FOUND)
+	if (find_mount(controller, directory, top) != MOUNT_FOUND)
 		return false;
-	char *leaf = strrchr(group, '/');
-	if (leaf && strcmp(leaf, LEAF) == 0)
-		*leaf = '\0';
 	const size_t top_len = strlen(top);
 	if (strncmp(group, top, top_len) == 0 && (group[top_len] == '/' || group[top_len] == '\0'))
 		group += top_len;
@@ -172,29 +190,88 @@ own_group(char *path, size_t size)
 	return len > 0 && (size_t)len < size;
 }
 
+/* Writes the directory of our own group to path. Returns false if there is no cgroup v2 hierarchy. */
+static bool
+own_group(char *path, size_t size)
+{
+	char line[PATH_MAX + 256];
+	char *group = cached_group;
+	FILE *file = *group ? NULL : fopen(proc_file, "re");
+
+	while (file && !*group && fgets(line, sizeof line, file))
+		sscanf(line, "0::%4095[^\n]", group);
+	if (file)
+		fclose(file);
+	if (!*group)
+		return false;
+	char *leaf = strrchr(group, '/');
+	if (leaf && strcmp(leaf, LEAF) == 0)
+		*leaf = '\0';
+	return locate_group(NULL, group, path, size);
+}
+
+/* Writes the directory of our own group in the v1 hierarchy of a controller to path. Returns false if there is none. */
+static bool
+own_v1_group(const char *controller, char path[PATH_MAX])
+{
+	char line[PATH_MAX + 256], controllers[256], group[PATH_MAX];
+	FILE *file = fopen(proc_file, "re");
+	bool found = false;
+
+	if (!file)
+		return false;
+	while (!found && fgets(line, sizeof line, file))
+		found = sscanf(line, "%*d:%255[^:]:%4095[^\n]", controllers, group) == 2 &&
+		    lists_controller(controllers, controller);
+	fclose(file);
+	return found && locate_group(controller, group, path, PATH_MAX);
+}
+
+/* Returns the number at an index of a control file, or 0 if there is none, as for "max" and "-1". */
+static uint64_t
+read_number(const char *group, const char *name, int index)
+{
+	char path[PATH_MAX + 32], content[64];
+	long long numbers[2] = { 0 };
+
+	snprintf(path, sizeof path, "%s/%s", group, name);
+	if (directory_read(AT_FDCWD, path, content, sizeof content) >= 0)
+		sscanf(content, "%lld %lld", &numbers[0], &numbers[1]);
+	return (uint64_t)MAX(numbers[index], 0);
+}
+
+static uint64_t
+read_cpu_limit(const char *group, bool is_v1)
+{
+	const uint64_t quota = read_number(group, is_v1 ? "cpu.cfs_quota_us" : "cpu.max", 0);
+	const uint64_t period = is_v1 ? read_number(group, "cpu.cfs_period_us", 0) : read_number(group, "cpu.max", 1);
+
+	return quota && period ? MAX(quota / period, 1) : 0;
+}
+
+static uint64_t
+read_memory_limit(const char *group, bool is_v1)
+{
+	return read_number(group, is_v1 ? "memory.limit_in_bytes" : "memory.max", 0);
+}
+
 /*
- * Returns the smallest limit in the control file name of our group and its ancestors, or 0 if there is none. A "quota
- * period" pair, as in cpu.max, is converted to whole CPUs.
+ * Returns the smallest limit of our group and its ancestors, or 0 if there is none. A controller belongs to only one
+ * hierarchy, even if both versions are mounted.
  */
 static uint64_t
-smallest_limit(const char *name)
+smallest_limit(const char *controller, uint64_t (*read_limit)(const char *group, bool is_v1))
 {
-	char group[PATH_MAX], path[PATH_MAX + 32], *end;
+	char group[PATH_MAX], *end;
+	const bool is_v1 = own_v1_group(controller, group);
 	uint64_t least = 0;
 
-	if (!own_group(group, sizeof group))
+	if (!is_v1 && !own_group(group, sizeof group))
 		return 0;
 	for (; (end = strrchr(group, '/')); *end = '\0') {
-		unsigned long long value, period;
+		const uint64_t value = read_limit(group, is_v1);
 
-		snprintf(path, sizeof path, "%s/%s", group, name);
-		FILE *file = fopen(path, "re");
-		int read = file ? fscanf(file, "%llu %llu", &value, &period) : 0;
-		if (file)
-			fclose(file);
-		if (read == 2 && period > 0)
-			value = value < period ? 1 : value / period;
-		if (read > 0 && value > 0 && (!least || value < least))
+		if (value > 0 && (!least || value < least))
 			least = value;
 	}
 	return least;
@@ -203,13 +280,13 @@ smallest_limit(const char *name)
 uint64_t
 cgroup_cpus(void)
 {
-	return smallest_limit("cpu.max");
+	return smallest_limit("cpu", read_cpu_limit);
 }
 
 uint64_t
 cgroup_memory(void)
 {
-	return smallest_limit("memory.max");
+	return smallest_limit("memory", read_memory_limit);
 }
 
 static bool
@@ -323,7 +400,7 @@ cgroup_new(const char *name)
 {
 	char path[PATH_MAX], top[PATH_MAX];
 	/* A mount that is read-only or hidden is a decision of the administrator, which a new mount would override. */
-	const int error = geteuid() == 0 && find_mount(path, top) == MOUNT_NONE ? mount_hierarchy() : 0;
+	const int error = geteuid() == 0 && find_mount(NULL, path, top) == MOUNT_NONE ? mount_hierarchy() : 0;
 
 	if (error) {
 		snprintf(failure, sizeof failure,

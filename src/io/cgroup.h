@@ -16,7 +16,10 @@ struct cgroup;
 
 /* Makes this module use the cgroup of process pid as "our own group". 0 has no effect. */
 void cgroup_use_process(pid_t pid);
-/* Return the limits of our own group: whole CPUs (at least 1) and bytes of memory. 0 = unlimited. */
+/*
+ * Return the limits of our own group, with cgroup v1 or v2: whole CPUs (at least 1) and bytes of memory. 0 = unlimited;
+ * v1 reports unlimited memory as a huge number instead.
+ */
 uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
 /*

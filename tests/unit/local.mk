@@ -6,6 +6,7 @@ UNIT_TESTS = \
 	%D%/test_capacity \
 	%D%/test_capture \
 	%D%/test_cgroup \
+	%D%/test_cgroup_limits \
 	%D%/test_changes \
 	%D%/test_channel \
 	%D%/test_checks \
@@ -121,6 +122,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_crontab_LDADD = libcli.a $(LDADD)
 %C%_test_trusted_path_LDADD = libcli.a $(LDADD)
 %C%_test_write_back_LDADD = libcli.a $(LDADD)
+%C%_test_cgroup_limits_LDFLAGS = -Wl,--wrap=fopen,--wrap=statfs
 %C%_test_changes_LDFLAGS = -Wl,--wrap=fstat,--wrap=futimens,--wrap=usleep
 %C%_test_disk_LDFLAGS = -Wl,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
 	-Wl,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \
