@@ -28,6 +28,21 @@ STUBBORN = 'trap "" TERM; trap "echo warned" USR1; setsid sleep 1000 & echo read
 
 
 class Prefix(unittest.TestCase):
+    def test_podman_names_the_version_of_util_linux(self):
+        """true(1) stands in for an unshare without --map-auto."""
+        conditions.require_mounts()
+        conditions.require_other_users(65534)
+        script = (
+            'mount --bind /bin/true "$(command -v unshare)" && '
+            'exec setpriv --reuid=65534 --regid=65534 --clear-groups sh -c "$0" run-podman image true'
+        )
+        variables = {"ZKQ_IMAGE": "image", "ZKQ_VARIABLES": "", "ZKQ_MESSAGE_FILE": "/", "ZKQ_RESULT_FILE": "/"}
+        with open(COMMANDS + "/run-podman", encoding="utf-8") as file:
+            command = ["unshare", "-m", "sh", "-c", script, file.read()]
+        done = subprocess.run(command, env=os.environ | variables, cwd="/", capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 126, done.stderr)
+        self.assertIn("util-linux 2.38", done.stderr)
+
     def test_image_command(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
