@@ -305,7 +305,7 @@ START_TEST(zone_file_is_missing)
 	setenv("TZDIR", "/dev/null", 1);
 	ck_assert_int_eq(invoke("schedule.run", "{'name':'tokyo','scheduled_time':'2020-01-01T15:00:00Z'}"),
 	    ZKQ_EINVAL);
-	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "tzdata"));
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "tzdata-legacy)"));
 	ck_assert_int_eq(invoke("schedule.run", "{'name':'tokyo'}"), ZKQ_OK);
 	ck_assert_int_eq(set_schedule("utc", "@daily"), ZKQ_OK);
 	ck_assert_int_eq(invoke("schedule.run", "{'name':'utc','scheduled_time':'2020-01-01T00:00:00Z'}"), ZKQ_OK);

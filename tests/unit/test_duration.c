@@ -221,7 +221,7 @@ START_TEST(local_times_need_their_zone)
 		for (size_t j = 0; j < sizeof local / sizeof local[0]; j++) {
 			const char *why = timestamp_parse(local[j], false, now_ms, &ms);
 
-			ck_assert_msg(why && strstr(why, "tzdata"), "%s in %s", local[j], missing[i]);
+			ck_assert_msg(why && strstr(why, "tzdata-legacy"), "%s in %s", local[j], missing[i]);
 			ck_assert_ptr_nonnull(timestamp_parse_next(local[j], false, now_ms, &ms));
 			ck_assert_ptr_null(timestamp_parse(local[j], true, now_ms, &ms));
 		}

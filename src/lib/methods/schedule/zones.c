@@ -37,8 +37,8 @@ static const char *
 read_zone_file(const char *name, unsigned char bytes[FILE_MAX], size_t *len)
 {
 	static const char unknown[] =
-	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
-	    "as Europe/Berlin or UTC";
+	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo, such as Europe/Berlin or "
+	    "UTC (package tzdata; old names such as US/Eastern may need tzdata-legacy)";
 
 	const char *directory = getenv("TZDIR");
 	char path[4096];
