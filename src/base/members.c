@@ -64,11 +64,13 @@ get_bytes(const json_t *object, const char *key, size_t *len)
 		return memcpy(xcalloc(1, *len + 1), json_string_value(plain), *len);
 	if (!encoded)
 		return NULL;
-	char *data = xcalloc(1, BASE64_DECODE_LENGTH(strlen(encoded)) + 1);
+	*len = BASE64_DECODE_LENGTH(strlen(encoded)); /* Nettle 4 reads the size of the buffer from it */
+	char *data = xcalloc(1, *len + 1);
 	base64_decode_init(&decoder);
 	if (base64_decode_update(&decoder, len, (uint8_t *)data, strlen(encoded), encoded))
 		return data;
 	free(data);
+	*len = 0;
 	return NULL;
 }
 

@@ -14,6 +14,8 @@
 #include <signal.h>
 #include <stdatomic.h>
 
+#include "core/util/digest.h"
+
 #define LOAD_AFTER_BYTES (512 << 10) /* Nettle hashes this much in the time that loading takes */
 #define THREAD_MIN_BYTES (512 << 10)
 
@@ -60,7 +62,7 @@ hasher_finish(struct hasher *hasher, char text[SHA256_TEXT_SIZE])
 	if (hasher->uses_libcrypto)
 		final(digest, &hasher->libcrypto);
 	else
-		sha256_digest(&hasher->nettle, sizeof digest, digest);
+		WRITE_DIGEST(sha256_digest, &hasher->nettle, sizeof digest, digest);
 	base16_encode_update(text, sizeof digest, digest);
 	text[SHA256_TEXT_SIZE - 1] = '\0';
 }

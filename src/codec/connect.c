@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "codec/path.h"
+#include "core/util/digest.h"
 
 #define HOST_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
@@ -120,7 +121,7 @@ server_name_use_tunnel(struct server_name *name)
 	snprintf(text, sizeof text, "%s:%d", name->host, name->port);
 	sha256_init(&hash);
 	sha256_update(&hash, strlen(text), (const uint8_t *)text);
-	sha256_digest(&hash, sizeof digest, digest);
+	WRITE_DIGEST(sha256_digest, &hash, sizeof digest, digest);
 	snprintf(name->host, sizeof name->host, "127.%d.%d.%d", digest[0], digest[1], digest[2]);
 	name->port = TUNNEL_PORT;
 	name->literal = true;

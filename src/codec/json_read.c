@@ -221,7 +221,8 @@ const char *
 base64_read(struct arena *arena, const char *text, size_t *len)
 {
 	const size_t digits = strlen(text);
-	char *bytes = arena_alloc(arena, BASE64_DECODE_LENGTH(digits) + 1);
+	size_t decoded = BASE64_DECODE_LENGTH(digits); /* Nettle 4 reads the size of the buffer from it */
+	char *bytes = arena_alloc(arena, decoded + 1);
 	struct base64_decode_ctx decoder;
 
 	*len = 0;
@@ -229,8 +230,9 @@ base64_read(struct arena *arena, const char *text, size_t *len)
 	if (digits % 4 != 0 || strpbrk(text, " \t\n\v\f\r"))
 		return NULL;
 	base64_decode_init(&decoder);
-	if (!base64_decode_update(&decoder, len, (uint8_t *)bytes, digits, text) || !base64_decode_final(&decoder))
+	if (!base64_decode_update(&decoder, &decoded, (uint8_t *)bytes, digits, text) || !base64_decode_final(&decoder))
 		return NULL;
+	*len = decoded;
 	return bytes;
 }
 

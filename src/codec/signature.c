@@ -21,6 +21,7 @@
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "core/model/job.h"
+#include "core/util/digest.h"
 #include "core/util/json_scan.h"
 
 #define MAC_BYTES 16 /* HMAC-SHA-256 truncated to 128 bits, because each waiting task stores one */
@@ -49,7 +50,7 @@ compute_mac(const struct statement *statement, char mac[MAC_LEN])
 	hmac_sha256_update(&context, strlen(statement->purpose) + 1, (const uint8_t *)statement->purpose);
 	hmac_sha256_update(&context, strlen(id) + 1, (const uint8_t *)id);
 	hmac_sha256_update(&context, statement->len, (const uint8_t *)statement->data);
-	hmac_sha256_digest(&context, sizeof digest, digest);
+	WRITE_DIGEST(hmac_sha256_digest, &context, sizeof digest, digest);
 	base16_encode_update(mac, sizeof digest, digest);
 }
 

@@ -13,6 +13,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/util/digest.h"
 
 #define FINGERPRINT_CHARS 8 /* characters of the hash that appear in a fingerprint */
 
@@ -329,7 +330,7 @@ acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1])
 		return false;
 	sha1_init(&context);
 	sha1_update(&context, len - begin, (const uint8_t *)name);
-	sha1_digest(&context, sizeof hash, hash);
+	WRITE_DIGEST(sha1_digest, &context, sizeof hash, hash);
 	base64_encode_raw(text, sizeof hash, hash);
 	sprintf(id, "%.*s:%s", (int)(colon - name), name, text);
 	return true;

@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/util/digest.h"
+
 #define SEAL_PREFIX "zkq-seal:"
 
 static void
@@ -22,7 +24,7 @@ compute_mac(const char *secret, size_t len, const char *text, char mac[TRUST_MAC
 
 	hmac_sha256_set_key(&context, len, (const uint8_t *)secret);
 	hmac_sha256_update(&context, strlen(text), (const uint8_t *)text);
-	hmac_sha256_digest(&context, sizeof digest, digest);
+	WRITE_DIGEST(hmac_sha256_digest, &context, sizeof digest, digest);
 	base16_encode_update(mac, sizeof digest, digest);
 	mac[TRUST_MAC_SIZE - 1] = '\0';
 }
