@@ -35,6 +35,7 @@ REFERENCE_PAGES = \
 GUIDE_PAGES = \
 	%D%/zkq-console.7 \
 	%D%/zkq-cookbook.7 \
+	%D%/zkq-ensemble.7 \
 	%D%/zkq-failures.7 \
 	%D%/zkq-files.7 \
 	%D%/zkq-glossary.7 \

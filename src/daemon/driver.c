@@ -76,8 +76,8 @@ log_rejection(struct driver *driver)
 	if (rejection.code == driver->logged_rejection)
 		return;
 	driver->logged_rejection = rejection.code;
-	log_error("ZooKeeper refused a request: %s (error %d); see \"Preparing ZooKeeper\" in zkq-install(7)",
-	    rejection.text, rejection.code);
+	log_error("ZooKeeper refused a request: %s (error %d); see CHECKLIST in zkq-ensemble(7)", rejection.text,
+	    rejection.code);
 }
 
 void

@@ -38,8 +38,8 @@ SENDMAIL = "cat >{folder}/srv/mail/.$$ && mv {folder}/srv/mail/.$$ {folder}/srv/
 
 
 def text_of(title):
-    """Returns the subsection of the cookbook with this title, or the whole page if the title is manpages.GUIDE."""
-    if title == manpages.GUIDE:
+    """Returns the subsection of the cookbook with this title, or the whole guide if the title is its file name."""
+    if title.endswith(".md"):
         return read(SOURCE + "/man/" + title)
     section = re.search(r"(?ms)^### %s\n(.*?)^###? " % re.escape(title), read(PAGE))
     if not section:
@@ -203,7 +203,7 @@ class Machine:
         self.start("zkq-web")
         return re.search(r"(\S+)/#key=", self.units["zkq-web"].log())[1]
 
-    def bash(self, command):
+    def bash(self, command, timeout_s=SECONDS):
         """Returns the exit status and the output of a command that the user types on this machine."""
         done = subprocess.run(
             ["bash", "-o", "pipefail", "-c", command],
@@ -213,7 +213,7 @@ class Machine:
             env=self.environment,
             cwd=self.home,
             text=True,
-            timeout=SECONDS,
+            timeout=timeout_s,
             check=False,
         )
         return done.returncode, done.stdout

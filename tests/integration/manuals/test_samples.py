@@ -70,6 +70,7 @@ READERS = ("curl ", "zcat ", "zkq status last", "zkq explain ", "zkq queue list"
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; install/test_units.py and install/test_packages.py do it"
 GENERATED = "needs OpenAPI Generator; http_api/test_generated_clients.py runs it"
+KDC = "needs a KDC; test_ensemble.py runs it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sh etc/quickstart"): BUILD,
     ("README.md", "sudo apt install"): ETC,
@@ -94,6 +95,11 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
         "sudo zkq admin key default",
     ): "needs Unix groups and writes to /etc; security/test_teams.py does it",
     ("zkq-store.8", "sudo systemctl"): ETC,
+    ("zkq-ensemble.7", "maxClientCnxns"): "settings of ZooKeeper; test_ensemble.py uses them",
+    ("zkq-ensemble.7", "sudo systemctl"): "needs systemd and cgroup controllers",
+    ("zkq-ensemble.7", "#!/bin/sh"): KDC,
+    ("zkq-ensemble.7", "$ sudo install"): KDC,
+    ("zkq-ensemble.7", "module("): "needs rsyslog; test_ensemble.py runs it",
     ("zkq-install.7", "./autogen.sh"): BUILD,
     ("zkq-install.7", "sh etc/package\n"): BUILD,
     ("zkq-install.7", "sh etc/package --kerberos"): BUILD,
