@@ -29,7 +29,11 @@ dist_snakemake_SCRIPTS = \
 	%D%/workflows/snakemake/zkq-snakemake-status \
 	%D%/workflows/snakemake/zkq-snakemake-submit
 exampledir = $(docdir)/examples
-dist_example_DATA = %D%/examples/zkq-from-sbatch %D%/examples/zkq-scaler %D%/zkq.conf
+dist_example_DATA = \
+	%D%/examples/zkq-from-sbatch \
+	%D%/examples/zkq-restart-regionserver \
+	%D%/examples/zkq-scaler \
+	%D%/zkq.conf
 logrotatedir = $(exampledir)/logrotate
 dist_logrotate_DATA = %D%/logrotate/zkq-web
 

@@ -14,7 +14,9 @@ import shutil
 import unittest
 
 from harness import SOURCE, conditions, manpages, nspawn, postgres, stories
+from harness.hbase import SERVERS
 from harness.recipes import KEY, read, recipe, split_session, tables_of, write
+from manuals import regionservers
 from worker import test_containers
 
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
@@ -23,17 +25,21 @@ BLOCKING = "touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n" "until [ -e $
 USERS_FILE_SETTINGS = "[web]\nhttp-address = 127.0.0.1:0\nusers-file = /etc/zkq/users\n"
 
 # Behaves like hbase-daemon.sh. The daemon is a web server, and cannot be started while /opt/hbase/broken exists.
+# The file jmx stands for the master's list of servers.
 CONTROL_SCRIPT = """#!/bin/sh
 cd /opt/hbase
 if [ -e pid ] && kill $(cat pid); then
     while [ -e /proc/$(cat pid) ]; do sleep 0.1; done
 fi
 rm -f pid
+echo '"tag.isActiveMaster" : "true"' >jmx
 [ ! -e broken ] || { echo cannot start; exit 1; }
 nohup python3 -m http.server -b 127.0.0.1 16030 </dev/null >/dev/null 2>&1 &
 echo $! >pid
+echo '"tag.liveRegionServers" : "localhost,16020,'$!'"' >>jmx
 sleep 1
 """
+CONTROL_SETTINGS = "others=0\nmasters=file:///opt/hbase\nserver=localhost\nhbase=true\nsettle_s=0\n"
 
 # The hours that end on 5 October at 14:00 and on 10 October at 00:00 cannot be loaded, and a wrong total is an error.
 WAREHOUSE = """
@@ -197,33 +203,33 @@ class Tasks(unittest.TestCase):
         )
         site.run()
 
+    @recipe("A sharded schedule")
+    def test_shards(self, site):
+        node = site.machine("node07")
+        write(node.config, read(node.config) + "queues = shards\n")
+        node.start("zkq-worker")
+        site.save()
+        site.run()
+
     @recipe("A rolling restart of region servers")
     def test_rolling_restart(self, site):
+        """test_restart_script.py has the script's other failures, and test_hbase.py a real HBase."""
         site.workers("node07")
-        servers, log = site.workers("rs1", "rs2", "rs3"), site.share("log")
-        site.replacements["http://localhost:16030/rs-status"] = "file://%s/$ZKQ_WORKER" % log
-        site.configure(*servers)
-        site.run(*servers)
-        for server in servers:
-            os.chmod(server.root + "/etc/sudoers.d/zkq-hbase", 0o444)  # the stand-in for sudo has no privileges
-            server.install(
-                "systemctl",
-                "echo $ZKQ_WORKER $* >>/srv/log/calls\n"
-                "[ $ZKQ_WORKER != rs2 ] || [ -e /srv/log/fixed ] && exec touch /srv/log/$ZKQ_WORKER\n"
-                "echo Job for $2.service failed. >&2; exit 1",
-            )
-        site.save()
-        site.run(failing=("zkq run --all-workers", 1))
-        write(log + "/fixed", "")
-        site.run()
-        self.assertEqual(read(log + "/calls"), "".join("rs%d restart hbase-regionserver\n" % n for n in (1, 2, 2, 3)))
+        with regionservers.ImitatedHBase(site.share("hbase")) as hbase:
+            regionservers.follow_recipe(site, hbase)
+            rs1, rs2, rs3 = SERVERS
+            hbase.after["load", rs2] = lambda: hbase.stop(rs2)
+            site.run(failing=("zkq run --all-workers", 1))
+            site.run()
+            self.assertEqual(hbase.restarts, [rs1, rs2, rs2, rs3])
+            self.assertEqual(hbase.regions, {server: [server] for server in SERVERS})
 
     @stories.slow
     @recipe("A rolling restart with a control script")
     def test_control_script(self, site):
-        """Runs on a real systemd with the real sudo, and ends with the example of the README."""
+        """Runs on a real systemd with the real sudo, and ends with the script's default restart command."""
         require("sudo")
-        label, wrapper, setup, script, session = (site.take() for _ in range(5))
+        label, wrapper, setup, setting, session = (site.take() for _ in range(5))
         ((restart, _),) = split_session(session)
         with nspawn.Machine() as machine:
 
@@ -233,7 +239,7 @@ class Tasks(unittest.TestCase):
             def daemon():
                 """Returns the user and the cgroup of the daemon, which must be answering."""
                 return machine.run(
-                    "curl -fs localhost:16030/rs-status && cd /proc/$(cat /opt/hbase/pid) && "
+                    "curl -fso /dev/null localhost:16030/rs-status && cd /proc/$(cat /opt/hbase/pid) && "
                     "stat -c %U . && grep -o '[^/]*$' cgroup | tail -n 1"
                 ).split()
 
@@ -243,13 +249,14 @@ class Tasks(unittest.TestCase):
             servers = machine.install()
             machine.run(
                 "mkdir -p /etc/zkq /usr/local/etc /opt/hbase/bin /run/desk && ln -sfT /etc/zkq /usr/local/etc/zkq && "
-                "useradd -r hbase && chown hbase /opt/hbase && touch /opt/hbase/rs-status"
+                "useradd -r hbase && chown hbase /opt/hbase && echo Server Metrics >/opt/hbase/rs-status"
             )
             machine.before = "cd /run/desk; "
             save("/etc/zkq/zkq.conf", "[zookeeper]\nzk = %s\n%sname = rs1\nuser = zkq-task\n" % (servers, label))
             save("/opt/hbase/bin/hbase-daemon.sh", CONTROL_SCRIPT)
             save("restart-regionserver", wrapper)
-            save("restart.sh", script)
+            script = regionservers.edit_settings(read(regionservers.SCRIPT), CONTROL_SETTINGS)
+            save("restart.sh", regionservers.edit_settings(script, setting))
             machine.run("zkq admin init && systemctl start zkq-dispatcher")
             for command, _ in split_session(setup):
                 machine.run(command)
@@ -287,8 +294,9 @@ class Tasks(unittest.TestCase):
                 "/run/systemd/system/hbase-regionserver.service",
                 "[Service]\nType=forking\nUser=hbase\nExecStart=/opt/hbase/bin/hbase-daemon.sh\n",
             )
-            machine.run(re.search(r"(?m)^\$ (zkq run --all-workers.*)", read(SOURCE + "/README"))[1])
-            site.until(lambda: machine.run("curl -s localhost:16030", check=False), "the daemon answers")
+            machine.run("sed -i /live/d /opt/hbase/jmx")  # zkq has killed that daemon
+            save("restart.sh", script)
+            machine.run(restart)
             self.assertEqual(daemon(), ["hbase", "hbase-regionserver.service"])
 
     @recipe("A timed run on every machine")
@@ -737,6 +745,11 @@ class Questions(unittest.TestCase):
             self.assertIn("| %s |" % port, site.displays[0][0], daemon)
         site.workers("node07")
         site.run()
+
+    @recipe("How do I set a timeout?")
+    def test_timeout(self, site):
+        site.workers("node07")
+        site.run(failing=("zkq run", 143))
 
     @recipe("Why does my task wait?")
     def test_waiting(self, site):
