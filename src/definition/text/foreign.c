@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * foreign.c: finds syntax of Slurm and GNU parallel; see foreign.h.
+ * foreign.c: finds syntax that has no effect, such as that of Slurm and GNU parallel; see foreign.h.
  */
 #include "config.h"
 
@@ -42,9 +42,11 @@ foreign_warn(json_t *warnings, const char *format, ...)
 void
 foreign_check_variables(json_t *warnings, const char *name, const char *text)
 {
-	static const char *const equivalents[][2] = {
+	/* Slurm's variables, ours, and a remark if there is one. */
+	static const char *const equivalents[][3] = {
 		{ "SLURM_ARRAY_JOB_ID", "ZKQ_JOB_ID" },
-		{ "SLURM_ARRAY_TASK_COUNT", "ZKQ_JOB_SIZE" },
+		{ "SLURM_ARRAY_TASK_COUNT", "ZKQ_JOB_SIZE",
+		    " for a plain array; in a pipeline that counts all stages, so pass the number in 'env'" },
 		{ "SLURM_ARRAY_TASK_ID", "ZKQ_INDEX" },
 		{ "SLURM_CPUS_PER_TASK SLURM_CPUS_ON_NODE", "ZKQ_CPUS" },
 		{ "SLURM_JOB_ID SLURM_JOBID", "ZKQ_ID" },
@@ -57,14 +59,17 @@ foreign_check_variables(json_t *warnings, const char *name, const char *text)
 
 	for (const char *at = text; (at = strstr(at, "SLURM")) && count++ < VARIABLES_MAX; at++) {
 		char *variable = xstrndup(at, strspn(at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
-		const char *ours = "one of the variables in zkq-task(5)";
+		const char *ours = "one of the variables in zkq-task(5)", *remark = NULL;
 
 		for (size_t i = 0; i < sizeof equivalents / sizeof *equivalents; i++)
-			if (has_word(equivalents[i][0], variable))
+			if (has_word(equivalents[i][0], variable)) {
 				ours = equivalents[i][1];
+				remark = equivalents[i][2];
+			}
 		/* A script for both systems has an expression such as ${ZKQ_INDEX:-$SLURM_ARRAY_TASK_ID}. */
 		if (strchr(variable, '_') && !strstr(text, ours))
-			foreign_warn(warnings, "%s: %s is not set by zkq; use %s", name, variable, ours);
+			foreign_warn(warnings, "%s: %s is not set by zkq; use %s%s", name, variable, ours,
+			    remark ? remark : "");
 		free(variable);
 	}
 }
@@ -85,6 +90,26 @@ check_word(json_t *warnings, const regex_t *pattern, const char *word, int *brac
 		    (int)match.rm_eo, text);
 		return;
 	}
+}
+
+/* Hooks are not checked, because their commands may have a {} of their own, as find(1) does. */
+static void
+check_unexpanded_fields(json_t *warnings, const json_t *task)
+{
+	static const char *const keys[] = { "affinity", "description" };
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+		for (const char *at = get_string_or(task, keys[i], ""); (at = strchr(at, '{')); at++) {
+			const int len = 1 + (int)strspn(at + 1, "0123456789./#");
+
+			if (at[len] != '}')
+				continue;
+			foreign_warn(warnings,
+			    "%.*s is not replaced in '%s', so all members get the same value; for different ones, "
+			    "write a stage for each member",
+			    len + 1, at, keys[i]);
+			break;
+		}
 }
 
 void
@@ -110,4 +135,5 @@ foreign_check_template(json_t *warnings, const json_t *task)
 		}
 	}
 	regfree(&pattern);
+	check_unexpanded_fields(warnings, task);
 }

@@ -11,5 +11,5 @@
 void foreign_warn(json_t *warnings, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Finds the variables of Slurm in a command, or in one line of a script. */
 void foreign_check_variables(json_t *warnings, const char *name, const char *text);
-/* Finds the replacement strings of GNU parallel in the task of an array. */
+/* Finds what is not replaced in the task of an array: the strings of GNU parallel, and ours in the wrong fields. */
 void foreign_check_template(json_t *warnings, const json_t *task);
