@@ -32,7 +32,8 @@ struct history_scan {
 	const json_t *queues; /* an array of names; pass only those for which reach_has_records() is true */
 	/* The period of the tasks' ends; 0 = no bound. It selects whole days, so the visitor must check the time. */
 	int64_t since_ms, until_ms;
-	const uint32_t *only_segment; /* if not NULL, only this segment is read, and the period must have no bounds */
+	const uint32_t *only_segment; /* if not NULL, only the files of this segment are listed and read */
+	bool (*wants_segment)(void *context, const char *queue, uint32_t seg); /* NULL = all */
 	bool wants_retries;
 	/*
 	 * Leave out the tasks that are in ZooKeeper, live or ended. To see every task once, read ZooKeeper before the
@@ -63,3 +64,9 @@ struct history_scan {
  *     ZKQ_ESIZE        the period has too many files or tasks
  */
 int history_scan(struct history_scan *scan);
+/*
+ * Calls each() for the segment of every file of records that a scan of one queue and this period would read, in no
+ * order. Downloads none of them. Returns the errors of history_scan().
+ */
+int history_list_segments(struct zkq_call *call, const char *queue, int64_t since_ms, int64_t until_ms,
+    void (*each)(void *context, uint32_t seg), void *context);

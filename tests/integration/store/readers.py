@@ -45,7 +45,7 @@ FIRST_PAGES = """/ /jobs /schedules /workers /failures /failures?since=all /usag
 # Any other parameter of the API needs a sample value, unless it is a boolean or an enumeration.
 EXEMPT_PARAMETERS = {
     "have their own questions": "history id ids scope",
-    "limit the time or the effort": "max_examined max_files read_ahead timeout_seconds wait wait_seconds",
+    "limit the time or the effort": "expect_live max_examined max_files read_ahead timeout_seconds wait wait_seconds",
     "choose a part of the same answer": "after_id cursor fields first last offset totals_up_to",
     "choose a part of the output or files of one task": "attempt find first_line from lines path resume task",
     "do not concern ended tasks": "follows sha256 upcoming",
