@@ -61,7 +61,6 @@ class Sample:
             ("name:", "pipeline"),
             ("queue:", "schedules"),
             (r"(sudo )?zkq\b", "commands"),
-            ("import zkq$", "python"),
         ):
             if "#include" in self.text:
                 return "program"

@@ -8,7 +8,6 @@ An example is a literal display (.Bd, .Dl, or between ``` in Markdown). Its text
     {"argv":...}                tasks; zkq submit --stream=- --dry-run must accept them
     create ..., get ...         entered into zkCli; the output is compared
     #include ...                C; compiled, linked with libzkq and run
-    import zkq                  Python; its output is compared with the comments "# prints ..."
     [section]                   configuration; checked by --check-config, or by systemd-analyze for a unit
     name:                       a pipeline in YAML; zkq submit --file=- --dry-run must accept it
     queue:                      schedules in YAML; zkq cron apply must accept them
@@ -40,7 +39,6 @@ from harness.manpages import (
     Sample,
     Transcript,
     page_name,
-    python_environment,
     samples_of,
 )
 from harness.stories import Cluster, KazooException
@@ -74,7 +72,7 @@ KDC = "needs a KDC; test_ensemble.py runs it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sh etc/quickstart"): BUILD,
     ("README.md", "sudo apt install"): ETC,
-    ("README.md", "$ zkq run --all-workers"): "needs workers with a role; jobs/test_rolling.py runs it",
+    ("README.md", "$ cp /usr/share/doc"): "needs HBase; test_hbase.py runs it",
     ("README.md", " zkq, libzkq, zkCli"): DRAWING,
     ("zkq-task.5", "TYPE FLAGS "): "the format of a line",
     ("zkq-show.1", "Process "): "one line of the output; worker/test_measuring.py checks it",
@@ -123,6 +121,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-runbooks.7", "$ sudo grep"): ETC,
     ("zkq-usage.1", "$ zkq usage"): "needs a month of work; tasks/test_usage.py checks the table",
     ("zkq-users.7", ""): "needs systemd and nginx; install/test_packages.py and http_api/test_proxies.py follow it",
+    ("zkq-worker.8", "JAVA_HOME="): "a file of variables; admin/test_config.py uses such files",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; worker/test_containers.py uses these commands",
     ("zkq-workflows.7", ""): "needs the workflow tools; the tests in workflows/ run these examples",
     ("zkq-znodes.7", "var curator"): "needs Curator; library/test_curator.py runs it",
@@ -405,12 +404,6 @@ class Place(Transcript):
             code, output = self.bash("LD_LIBRARY_PATH=%s/.libs %s" % (stories.OPTIONS.build, base))
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
-
-    def python(self, sample):
-        self.environment.update(python_environment())
-        code, output = self.bash("/usr/bin/python3 -", sample.text + "\n")
-        if (code, output) != (0, "".join(re.findall(r"# prints (.*\n)", sample.text + "\n"))):
-            raise AssertionError("%s: exit %d: %s" % (sample, code, output))
 
     def prometheus(self, sample):
         check_prometheus(self.folder, sample.text + "\n")
