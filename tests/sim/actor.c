@@ -211,6 +211,31 @@ probe(struct actor *actor, const struct effect *effect)
 	agenda_at(agenda, agenda->now_us + agenda_between(agenda, 20, 300), probed, actor, NULL, (uint64_t)index);
 }
 
+/* Remembers the recalls in a worker's listing of its own claims. */
+static void
+note_recalls(struct actor *actor, const struct core_event *event)
+{
+	const struct zk_reply *reply = &event->reply;
+
+	if (event->kind != EV_REPLY || reply->kind != REQ_LIST || reply->rc != RC_OK ||
+	    reply->node.kind != NODE_ASSIGNMENT || !runner_is(actor->runner, reply->node.inc))
+		return;
+	actor->recalled = need(realloc(actor->recalled, ((size_t)reply->child_count + 1) * sizeof *actor->recalled));
+	actor->recalled_count = 0;
+	for (int i = 0; i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_ORDER && reply->children[i].verb == VERB_RELEASE)
+			actor->recalled[actor->recalled_count++] = reply->children[i].n;
+}
+
+static void
+check_not_recalled(struct actor *actor, const struct node *claim)
+{
+	for (int i = 0; i < actor->recalled_count; i++)
+		if (actor->recalled[i] == claim->n)
+			invariant_break(actor->cluster->invariant, "%s starts a task after it has read its recall",
+			    actor->name);
+}
+
 static void
 carry_out(struct actor *actor)
 {
@@ -238,10 +263,13 @@ carry_out(struct actor *actor)
 		case FX_NEW_SESSION:
 			client_new_session(actor->client);
 			break;
+		case FX_START:
+			check_not_recalled(actor, &effect->start.claim);
+			runner_effect(actor->runner, effect);
+			break;
 		case FX_REGISTERED:
 		case FX_LEASE:
 		case FX_THAW:
-		case FX_START:
 		case FX_KILL:
 		case FX_WARN:
 		case FX_LIMIT:
@@ -286,6 +314,8 @@ actor_event(struct actor *actor, struct core_event *event)
 	}
 	/* As a coordinator that has heard several things at once: what it wants to do follows with the next event. */
 	event->more = (event->kind == EV_RUNNER_STARTED || event->kind == EV_RUNNER_ENDED) && event->attempt.n % 2 == 0;
+	if (actor->kind == ACTOR_WORKER)
+		note_recalls(actor, event);
 	actor->stepping = true;
 	plan_reset(&actor->plan);
 	actor->step(actor->state, event, &actor->plan);
@@ -373,6 +403,7 @@ begin(struct actor *actor)
 	actor->up = true;
 	actor->exiting = actor->told = false;
 	actor->life++;
+	actor->recalled_count = 0;
 	actor->frozen_until_us = 0;
 	actor->freezes++;
 	actor->wake_us = INT64_MAX;

@@ -165,6 +165,7 @@ cluster_free(struct cluster *cluster)
 		runner_free(actor->runner);
 		user_free(actor->user);
 		free(actor->held);
+		free(actor->recalled);
 		free(actor);
 	}
 	trace_free(cluster);

@@ -71,6 +71,9 @@ struct actor {
 	int reboots;
 	struct probe probes[PROBES];
 	int probe_next;
+	/* The claims that have an order to release them in a worker's last listing. */
+	uint64_t *recalled;
+	int recalled_count;
 	struct runner *runner;
 	struct user *user;
 	/* A program has no step function, and creates its own clients. */

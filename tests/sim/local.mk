@@ -111,6 +111,7 @@ endif
 	%D%/story_priority.c \
 	%D%/story_queue.c \
 	%D%/story_races.c \
+	%D%/story_recall.c \
 	%D%/story_refused.c \
 	%D%/story_restore.c \
 	%D%/story_retention.c \

@@ -20,6 +20,7 @@ Suite *story_bridge(void);
 Suite *story_preempt(void);
 Suite *story_priority(void);
 Suite *story_queue(void);
+Suite *story_recall(void);
 Suite *story_update(void);
 Suite *story_hold(void);
 Suite *story_hook(void);
@@ -78,6 +79,7 @@ main(void)
 	srunner_add_suite(runner, story_preempt());
 	srunner_add_suite(runner, story_priority());
 	srunner_add_suite(runner, story_queue());
+	srunner_add_suite(runner, story_recall());
 	srunner_add_suite(runner, story_update());
 	srunner_add_suite(runner, story_hold());
 	srunner_add_suite(runner, story_hook());

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * recall.c: orders workers to return claims that have not started. This happens when a worker has received more urgent
- * tasks, and when it has fallen behind while another worker is idle or other tasks are waiting.
+ * tasks, when it has fallen behind while another worker is idle or other tasks are waiting, and when a queue is paused.
  *
  * An order is only a request: the worker alone knows which tasks it has started, so the worker returns the claim.
  */
@@ -14,13 +14,13 @@
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/match.h"
+#include "core/tree/queue.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
 #define RELEASES_MAX 100           /* orders in one transaction */
 #define BEHIND_MS PREFETCH_WORK_MS /* a prefetched claim that waits longer than this is considered late */
-#define CHECK_INTERVAL_MS \
-	100 /* the minimum interval between searches for late claims, each of which visits every claim */
+#define CHECK_INTERVAL_MS 100      /* the minimum interval between searches that visit every claim */
 
 static void
 on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -155,22 +155,34 @@ recall_prefetched(struct dispatcher *d, struct worker *worker)
 	    worker->assigning || count > RELEASES_MAX;
 }
 
+/* Selects among the claims that wait for a slot. is_reported is false if the leader only infers the wait. */
+typedef bool claim_filter(const struct claim *claim, bool is_reported);
+
 /*
- * Stores the claims that wait for a slot on the worker in *claims, least urgent first, and returns their number. The
- * worker's report names them, but may be a second old, so the claims beyond its slots count too. Tasks pinned to the
- * worker are left out.
+ * Stores the selected claims that wait for a slot on the worker in *claims, least urgent first, and returns their
+ * number. The worker's report names them, but may be a second old, so the claims beyond its slots count too.
  */
 static int
-unstarted_claims(struct dispatcher *d, struct worker *worker, struct claim ***claims)
+unstarted_claims(struct dispatcher *d, struct worker *worker, claim_filter *selects, struct claim ***claims)
 {
 	const int64_t over = -worker->place.load.free / UNIT - worker->release_ordered;
 	int held = over > 0 || worker->unstarted_count ? recallable_claims(d, worker, worker->unresolved, claims) : 0,
 	    count = 0;
 
-	for (int i = 0; i < held; i++)
-		if ((i < over || worker_reports_unstarted((*claims)[i])) && !condition_pins((*claims)[i]->task))
+	for (int i = 0; i < held; i++) {
+		const bool is_reported = worker_reports_unstarted((*claims)[i]);
+
+		if ((i < over || is_reported) && selects((*claims)[i], is_reported))
 			(*claims)[count++] = (*claims)[i];
+	}
 	return count;
+}
+
+static bool
+can_move(const struct claim *claim, bool is_reported)
+{
+	(void)is_reported;
+	return !condition_pins(claim->task);
 }
 
 /* Recalls the claims that have waited too long and can start elsewhere. The most urgent ones get the free slots. */
@@ -178,7 +190,7 @@ static void
 recall_late(struct dispatcher *d, struct worker *worker)
 {
 	struct claim **claims = NULL;
-	const int count = unstarted_claims(d, worker, &claims);
+	const int count = unstarted_claims(d, worker, can_move, &claims);
 	struct claim **late = arena_alloc(&d->plan->arena, ((size_t)count + 1) * sizeof *late);
 	int late_count = 0, lowest = PRIORITY_MAX + 1; /* the lowest priority of a late claim */
 
@@ -212,7 +224,7 @@ static void
 recall_stalled(struct dispatcher *d, struct worker *worker)
 {
 	struct claim **claims = NULL;
-	const int count = unstarted_claims(d, worker, &claims);
+	const int count = unstarted_claims(d, worker, can_move, &claims);
 
 	recall_claims(d, worker, claims, count, "its slots are taken by long tasks");
 }
@@ -231,6 +243,56 @@ promise_to_moves(struct dispatcher *d)
 	}
 }
 
+/* ---- paused queues ---- */
+
+static bool
+is_stopped_by_pause(const struct claim *claim, bool is_reported)
+{
+	const struct class *class = claim->task->class;
+
+	/* A claim with an order to release it is never preempted, so a running one must not get it by mistake. */
+	return class->queue->paused && class->round.known && !class->round.place.placing.hook &&
+	    (is_reported || !claim_is_preemptible(claim));
+}
+
+static bool
+has_paused_claims(const struct tree *tree)
+{
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+		if (queue->paused && queue->claimed)
+			return true;
+	return false;
+}
+
+/*
+ * Recalls the waiting claims of paused queues, which the workers would otherwise start. This depends only on the tree,
+ * so a new leader continues.
+ */
+static void
+recall_paused(struct dispatcher *d)
+{
+	bool is_busy = false;
+
+	if (!has_paused_claims(d->tree))
+		return;
+	if (d->now_ms < d->rules.recall.pause_check_ms) {
+		plan_wake(d->plan, d->rules.recall.pause_check_ms);
+		return;
+	}
+	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
+		if (may_recall(worker)) {
+			struct claim **claims = NULL;
+			const int count = unstarted_claims(d, worker, is_stopped_by_pause, &claims);
+
+			recall_claims(d, worker, claims, count, "its queue is paused");
+		}
+		is_busy |= worker->rules->recall.pending;
+	}
+	/* A long task of a paused queue must not cause a search in every step. */
+	if (!is_busy)
+		d->rules.recall.pause_check_ms = d->now_ms + CHECK_INTERVAL_MS;
+}
+
 void
 recall_surplus(struct worker *worker)
 {
@@ -242,6 +304,7 @@ recall_run(struct dispatcher *d)
 {
 	bool idle = false, behind = false;
 
+	recall_paused(d);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		worker->rules->recall.promised = 0;
 		if (worker->rules->recall.surplus && may_recall(worker))

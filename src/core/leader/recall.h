@@ -7,7 +7,8 @@
 #include "core/leader/rule.h"
 
 struct recall_rule {
-	int64_t check_ms; /* the earliest time of the next search for claims that have waited too long on a worker */
+	int64_t check_ms;       /* the earliest time of the next search for claims that have waited too long */
+	int64_t pause_check_ms; /* the same for the claims of paused queues */
 };
 
 struct recall_worker {
@@ -20,5 +21,5 @@ struct recall_worker {
 void recall_urgent(struct dispatcher *d, struct worker *worker);
 /* Makes recall_run() recall the claims that the worker has prefetched. */
 void recall_surplus(struct worker *worker);
-/* Recalls prefetched claims, and claims that wait on a busy worker while they could start elsewhere. */
+/* Recalls surplus claims, and waiting claims that could start elsewhere or whose queue is paused. */
 void recall_run(struct dispatcher *d);

@@ -100,3 +100,32 @@ class Upgrade(unittest.TestCase):
             return all(user.jobs >= goal for user, goal in zip(users, goals))
 
         cluster.wait(has_progressed, 3 * mixed.DEADLINE_S, "each user has run another job")
+
+
+class Daemons(unittest.TestCase):
+    def test_pause_recalls_the_tasks_of_an_old_worker(self):
+        """Short tasks become slow while the worker has prefetched many. None starts during the pause."""
+        tasks = 600
+        with mixed.Cluster(NEW) as cluster:
+            cluster.dispatcher("d1")
+            cluster.version = OLD
+            cluster.worker("w1", 1)
+            cluster.version = NEW
+            cluster.ready(1)
+            ledger, go = stories.Ledger(cluster.folder), cluster.folder + "/go"
+            script = "echo $ZKQ_INDEX >>%s; while [ $ZKQ_INDEX = 300 -a ! -e %s ]; do sleep 0.1; done"
+            (job,) = cluster.submit("--array=1-%d" % tasks, "--shell", script % (ledger.path, go))
+            cluster.wait(lambda: ["300"] in ledger.lines(), mixed.DEADLINE_S, "the slow task runs")
+            started = ledger.lines()
+            self.assertGreater(len(cluster.claims("w1")), 1)
+
+            self.assertEqual(cluster.zkq("queue", "pause", "default").returncode, 0)
+            cluster.wait(lambda: len(cluster.claims("w1")) == 1, 30, "only the running task is claimed")
+            open(go, "w", encoding="utf-8").close()
+            cluster.wait(lambda: not cluster.claims("w1"), 30, "the slow task has ended")
+            self.assertEqual(ledger.lines(), started)
+
+            self.assertEqual(cluster.zkq("queue", "resume", "default").returncode, 0)
+            self.assertEqual(cluster.zkq("wait", job).returncode, 0)
+            self.assertCountEqual(ledger.lines(), [[str(index)] for index in range(1, tasks + 1)])
+            cluster.judge()
