@@ -7,41 +7,11 @@
 #include "base/read_ahead.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
-#include "core/util/alloc.h"
-
-/* The limit for the items of one read, whatever its announcer has expected. It leaves room for base64. */
-#define MEMORY_MAX (2 * READ_AHEAD_DATA_MAX)
-
-struct early_read {
-	struct read_ahead *window;
-	enum {
-		READ_ANNOUNCED,
-		READ_RUNNING,
-		READ_FINISHED,
-		READ_DISCARDED, /* it has left the window, and is freed when its call ends */
-	} state;
-	char *key;
-	json_t *subject;
-	struct zkq_call *call; /* in READ_RUNNING */
-	json_t *items;         /* in READ_RUNNING; NULL after they have exceeded MEMORY_MAX */
-	size_t item_bytes;
-	json_t *reply; /* in READ_FINISHED; NULL after a failure */
-	struct early_read *prev, *next;
-};
-
-static void
-free_read(struct early_read *read)
-{
-	free(read->key);
-	json_decref(read->subject);
-	json_decref(read->items);
-	json_decref(read->reply);
-	free(read);
-}
+/* Bounds the time for one step if most reads are omitted. */
+#define SEARCHED_MAX (16 * READ_AHEAD_DEPTH)
 
 static void
 discard_first(struct read_ahead *window)
@@ -49,78 +19,92 @@ discard_first(struct read_ahead *window)
 	struct early_read *read = window->reads;
 
 	DL_DELETE(window->reads, read);
-	if (read->state != READ_RUNNING) {
-		free_read(read);
-		return;
-	}
-	read->state = READ_DISCARDED;
-	window->running--;
-	window->cancel(read->call);
+	window->discard(read);
 }
 
-static void
-start_read(struct read_ahead *window, struct early_read *read)
+int
+read_ahead_count_running(const struct read_ahead *window)
 {
-	read->state = READ_RUNNING;
-	read->items = json_array();
-	window->running++;
-	read->call = window->start(window->context, read->key, read->subject, read);
-	if (!read->call && read->state == READ_RUNNING)
-		read_ahead_finish(read, NULL);
+	const struct early_read *read = window->reads;
+	int count = 0;
+
+	for (int i = 0; read && i < SEARCHED_MAX; i++, read = read->next)
+		count += read->state == READ_RUNNING;
+	return count;
 }
 
 static void
 start_reads(struct read_ahead *window, int calls_max)
 {
 	struct early_read *read = window->reads;
+	int running = read_ahead_count_running(window), depth = 0;
 
-	for (int i = 0; read && i < READ_AHEAD_DEPTH && window->running < calls_max; i++, read = read->next)
-		if (read->state == READ_ANNOUNCED)
-			start_read(window, read);
-}
-
-/* Waits for the first read. Until it has finished, the consumer makes no call, so the window may use all of them. */
-static void
-await_first(struct read_ahead *window)
-{
-	struct early_read *first = window->reads;
-
-	if (first->state == READ_ANNOUNCED)
-		start_read(window, first);
-	while (first->state == READ_RUNNING) {
-		start_reads(window, window->calls_max);
-		if (!window->wait(window->context))
-			return;
+	for (int i = 0; read && i < SEARCHED_MAX && depth < READ_AHEAD_DEPTH && running < calls_max; i++) {
+		if (read->state == READ_ANNOUNCED) {
+			window->start(window->context, read);
+			if (read->state == READ_ANNOUNCED)
+				return; /* a later read must not take the room that this one needs */
+			running += read->state == READ_RUNNING;
+		}
+		depth += read->state != READ_OMITTED;
+		read = read->next;
 	}
 }
 
-void
-read_ahead_add(struct read_ahead *window, const char *key, json_t *subject)
+/* Makes the first read with this key the first of all. Returns false if there is none. */
+static bool
+advance_to(struct read_ahead *window, const char *key)
 {
-	struct early_read *read = xmalloc(sizeof *read);
+	const struct early_read *read = window->reads;
 
-	*read = (struct early_read){ .window = window, .key = xstrdup(key), .subject = subject };
+	while (read && strcmp(read->key, key) != 0)
+		read = read->next;
+	while (read && window->reads != read)
+		discard_first(window);
+	return read != NULL;
+}
+
+void
+read_ahead_add(struct read_ahead *window, struct early_read *read)
+{
 	DL_APPEND(window->reads, read);
 }
 
-json_t *
+void
+read_ahead_add_first(struct read_ahead *window, struct early_read *read)
+{
+	DL_PREPEND(window->reads, read);
+}
+
+struct early_read *
 read_ahead_take(struct read_ahead *window, const char *key)
 {
-	struct early_read *read = window->reads;
-
-	assert(window->calls_max >= 1 && window->calls_max <= READ_AHEAD_CALLS_MAX);
-	while (read && strcmp(read->key, key) != 0)
-		read = read->next;
-	if (!read)
+	assert(window->calls_max <= READ_AHEAD_CALLS_MAX);
+	if (!advance_to(window, key))
 		return NULL;
-	while (window->reads != read)
-		discard_first(window);
-	await_first(window);
-	json_t *reply = json_incref(read->reply);
+	struct early_read *first = window->reads;
 
-	discard_first(window);
+	/* While the first read runs, the consumer makes no request, so the window may use all of them. */
+	start_reads(window, window->calls_max - (first->state != READ_RUNNING));
+	while (first->state == READ_RUNNING) {
+		start_reads(window, window->calls_max);
+		if (!window->wait(window->context))
+			break;
+	}
+	DL_DELETE(window->reads, first);
+	if (first->state != READ_ENDED) {
+		window->discard(first);
+		first = NULL;
+	}
 	start_reads(window, window->calls_max - 1);
-	return reply;
+	return first;
+}
+
+void
+read_ahead_skip(struct read_ahead *window, const char *key)
+{
+	if (advance_to(window, key))
+		discard_first(window);
 }
 
 void
@@ -128,38 +112,4 @@ read_ahead_clear(struct read_ahead *window)
 {
 	while (window->reads)
 		discard_first(window);
-}
-
-void
-read_ahead_add_item(void *context, json_t *item)
-{
-	struct early_read *read = context;
-
-	if (read->state != READ_RUNNING || !read->items)
-		return;
-	read->item_bytes += estimate_memory(item);
-	if (read->item_bytes <= MEMORY_MAX) {
-		add_value(read->items, json_incref(item));
-		return;
-	}
-	json_decref(read->items);
-	read->items = NULL;
-	read->window->cancel(read->call);
-}
-
-bool
-read_ahead_finish(struct early_read *read, json_t *reply)
-{
-	if (read->state == READ_DISCARDED) {
-		free_read(read);
-		return false;
-	}
-	assert(read->state == READ_RUNNING);
-	read->state = READ_FINISHED;
-	read->window->running--;
-	if (reply && read->items) {
-		read->reply = xcheck(json_copy(reply));
-		put_value(read->reply, "items", json_incref(read->items));
-	}
-	return true;
 }

@@ -29,6 +29,12 @@
 
 /* ---- reading ---- */
 
+size_t
+manifest_expect_piece_size(const struct extent *extent)
+{
+	return extent->len < LARGE_FILE_BYTES ? SHARED_MAX_BYTES : extent->len;
+}
+
 const char *
 piece_cache_get(void *context, const struct extent *extent)
 {
@@ -98,8 +104,6 @@ read_unverified(const struct manifest_entry *entry, const struct extent_source *
 		for (size_t i = 0; i < entry->extent_count && !report->status; i++) {
 			const char *data = source->get(source->context, &entry->extents[i]);
 
-			if (data && source->prefetch)
-				source->prefetch(source->context, entry->extents + i + 1, entry->extent_count - i - 1);
 			if (!data || !on_data(context, data, entry->extents[i].len))
 				manifest_fail(report, MANIFEST_FAILED, "cannot get the contents of %.300s",
 				    entry->path);
@@ -274,11 +278,9 @@ create_piece(struct packer *packer)
 {
 	struct packed_piece piece = { .is_spare = packer->buffer_count >= OWN_BUFFERS };
 
-	if (packer->buffer_count == BUFFERS_MAX)
+	if (packer->buffer_count == BUFFERS_MAX || (piece.is_spare && !spare_reserve(MANIFEST_PIECE_MAX)))
 		return NULL;
-	piece.data = piece.is_spare ? spare_alloc(MANIFEST_PIECE_MAX) : xmalloc(MANIFEST_PIECE_MAX);
-	if (!piece.data)
-		return NULL;
+	piece.data = xmalloc(MANIFEST_PIECE_MAX);
 	packer->buffer_count++;
 	return xmemdup(&piece, sizeof piece);
 }
@@ -287,9 +289,8 @@ static void
 free_piece(struct packed_piece *piece)
 {
 	if (piece->is_spare)
-		spare_free(piece->data);
-	else
-		free(piece->data);
+		spare_release(MANIFEST_PIECE_MAX);
+	free(piece->data);
 	free(piece);
 }
 

@@ -18,7 +18,8 @@ The columns after the times without and with the delay are:
     MiB         the peak memory of the largest client process, as GNU time reports it
 
 Every result is checked. For the link "zookeeper", the row "start" counts the round trips from the submission of a task
-to its start, for a client that is already connected.
+to its start, for a client that is already connected. The rows "tree-..." move 8,000 files of 10 kB, and have goals for
+the chain with --links store --delay-ms=200.
 """
 import argparse
 import asyncio
@@ -44,6 +45,8 @@ READS_QUEUED_MAX = 64
 TIMEOUT_S = 3600
 START_ROUND_TRIPS_GOAL = 5  # the submission, the leader's listing, the assignment, the worker's listing and its read
 START_DELAY_S = 0.5  # so long that all other work takes less than one round trip
+# 8,000 files of 10 kB
+MAKE_TREE = "rm -rf tree copy; mkdir tree; head -c 80000000 /dev/urandom | split -a3 -b 10000 - tree/f"
 
 # prepare runs before each measurement of command. A row that reads the last job names the row that submits it.
 Row = collections.namedtuple("Row", "command prepare source", defaults=("", None))
@@ -69,7 +72,12 @@ ROWS = {
     "gather": Row("test $(zkq run -q gather.yaml) = ${N}0000"),
     "send": Row("zkq run -q --send big -- true", "head -c 64M /dev/urandom >big"),
     "return": Row("zkq run -q --return made --shell 'head -c 64M /dev/urandom >made'", "rm -f made"),
+    "tree-send": Row("zkq run -q --send tree -- diff -r tree $PWD/tree", MAKE_TREE),
+    "tree-again": Row("zkq run -q --send tree -- true", source="tree-send"),
+    "tree-return": Row("zkq run -q --return copy -- cp -r $PWD/tree copy && diff -r tree copy", MAKE_TREE),
 }
+# The longest chain on the link "store", if the delay is so long that the work takes little time in comparison.
+CHAIN_GOALS, GOAL_DELAY_MS = {"tree-send": 110, "tree-again": 45, "tree-return": 110}, 200
 SCRIPTS = {
     # Its first stage is the row "make", which shows what the slots spend on their own uploads.
     "gather.yaml": """
@@ -259,7 +267,10 @@ def print_table(site, options):
             near_s = math.nan if options.far_only else site.measure(row, 0)[0]
             far_s, mebibytes, chain = site.measure(row, delay_ms / 1000)
             added = (far_s - near_s) * 1000 / delay_ms
-            print("  %-18s%9.2f%9.2f%9.0f%9.0f%9.1f" % (name, near_s, far_s, added, chain, mebibytes), flush=True)
+            goal = CHAIN_GOALS.get(name) if site.name == "store" and delay_ms >= GOAL_DELAY_MS else None
+            verdict = "  ≤ %d%s" % (goal, "  MISSED" if chain > goal else "") if goal else ""
+            figures = name, near_s, far_s, added, chain, mebibytes, verdict
+            print("  %-18s%9.2f%9.2f%9.0f%9.0f%9.1f%s" % figures, flush=True)
         elif name in sources:
             site.measure(row, 0)
     if "start" in names and site.name == "zookeeper":

@@ -245,7 +245,7 @@ EXTRA_DIST += \
 	%D%/store/test_prune.py \
 	%D%/store/test_receive.py \
 	%D%/store/test_return.py \
-	%D%/store/test_spill.py \
+	%D%/store/test_spill.py %D%/store/test_window.py \
 	%D%/store/test_server.py \
 	%D%/store/test_worker.py \
 	%D%/stored/__init__.py \

@@ -11,20 +11,83 @@
 
 #include "core/util/alloc.h"
 
-static void
-on_reply(void *read, int error, json_t *reply)
-{
-	const bool is_complete = error == ZKQ_OK && !json_object_get(reply, "incomplete");
+/* The limit for the items of one call, whatever its announcer has expected. It leaves room for base64. */
+#define MEMORY_MAX (2 * EARLY_DATA_MAX)
 
-	read_ahead_finish(read, is_complete ? reply : NULL);
+struct early_call {
+	struct early_read read; /* must be first */
+	char *key;
+	const char *method;
+	json_t *request;
+	struct zkq_call *call; /* in READ_RUNNING */
+	bool is_discarded;     /* it has left the window, and is freed when its call ends */
+	json_t *items;         /* NULL after they have exceeded MEMORY_MAX */
+	size_t item_bytes;
+	json_t *reply; /* in READ_ENDED; NULL unless the call has delivered everything */
+};
+
+static void
+free_call(struct early_call *early)
+{
+	free(early->key);
+	json_decref(early->request);
+	json_decref(early->items);
+	json_decref(early->reply);
+	free(early);
 }
 
-static struct zkq_call *
-start_call(void *context, const char *key, json_t *subject, struct early_read *read)
+static void
+on_early_item(void *context, json_t *item)
 {
-	json_t *request = cli_limit_wait(json_incref(json_object_get(subject, "request")));
+	struct early_call *early = context;
 
-	return cli_start(get_string(subject, "method"), request, read_ahead_add_item, on_reply, read);
+	if (!early->items)
+		return;
+	early->item_bytes += estimate_memory(item);
+	if (early->item_bytes <= MEMORY_MAX) {
+		add_value(early->items, json_incref(item));
+		return;
+	}
+	json_decref(early->items);
+	early->items = NULL;
+	zkq_call_cancel(early->call);
+}
+
+static void
+on_reply(void *context, int error, json_t *reply)
+{
+	struct early_call *early = context;
+
+	early->read.state = READ_ENDED;
+	if (early->is_discarded)
+		free_call(early);
+	else if (error == ZKQ_OK && early->items && !json_object_get(reply, "incomplete"))
+		early->reply = json_incref(reply);
+}
+
+static void
+start_call(void *context, struct early_read *read)
+{
+	struct early_call *early = (struct early_call *)read;
+
+	read->state = READ_RUNNING;
+	early->items = json_array();
+	early->call =
+	    cli_start(early->method, cli_limit_wait(json_incref(early->request)), on_early_item, on_reply, early);
+	if (!early->call)
+		read->state = READ_ENDED;
+}
+
+static void
+discard_call(struct early_read *read)
+{
+	struct early_call *early = (struct early_call *)read;
+
+	early->is_discarded = true;
+	if (read->state == READ_RUNNING)
+		zkq_call_cancel(early->call);
+	else
+		free_call(early);
 }
 
 static bool
@@ -36,7 +99,7 @@ poll_calls(void *context)
 
 static struct read_ahead window = {
 	.start = start_call,
-	.cancel = zkq_call_cancel,
+	.discard = discard_call,
 	.wait = poll_calls,
 	.calls_max = READ_AHEAD_CALLS_MAX,
 };
@@ -44,34 +107,45 @@ static struct read_ahead window = {
 static char *
 format_key(const char *method, const json_t *request)
 {
-	return xasprintf("%s %s", method, get_string_or(request, "id", ""));
+	return xasprintf("%s %s", method, get_string_or(request, "id", get_string_or(request, "sha256", "")));
 }
 
 void
 early_call_announce(const char *method, json_t *request)
 {
-	char *key = format_key(method, request);
+	struct early_call *early = xmalloc(sizeof *early);
 
-	read_ahead_add(&window, key, json_pack("{ss so}", "method", method, "request", request));
+	*early = (struct early_call){ .key = format_key(method, request), .method = method, .request = request };
+	early->read.key = early->key;
+	read_ahead_add(&window, &early->read);
+}
+
+json_t *
+early_call_take(const char *method, const json_t *request, zkq_json_item_fn *on_item, void *context)
+{
+	static json_t *taken; /* the caller borrows it */
+	char *key = format_key(method, request);
+	struct early_call *early = (struct early_call *)read_ahead_take(&window, key);
+
 	free(key);
+	if (!early)
+		return NULL;
+	json_t *reply = json_incref(early->reply);
+
+	EACH_ITEM (item, reply ? early->items : NULL)
+		on_item(context, item);
+	free_call(early);
+	json_decref(taken);
+	return taken = reply;
 }
 
 int
 early_call_try(const char *method, json_t *request, zkq_json_item_fn *on_item, void *context, json_t **reply)
 {
-	static json_t *taken; /* the caller borrows it */
-	char *key = format_key(method, request);
-
-	json_decref(taken);
-	taken = read_ahead_take(&window, key);
-	free(key);
-	if (!taken)
+	*reply = early_call_take(method, request, on_item, context);
+	if (!*reply)
 		return cli_try(method, cli_limit_wait(request), on_item, context, reply);
 	json_decref(request);
-	EACH_ITEM (item, json_object_get(taken, "items"))
-		on_item(context, item);
-	json_object_del(taken, "items");
-	*reply = taken;
 	return ZKQ_OK;
 }
 
@@ -86,5 +160,5 @@ bool
 early_call_fits_output(const json_t *ended)
 {
 	return (uint64_t)get_count(ended, "stdout_bytes") + (uint64_t)get_count(ended, "stderr_bytes") <=
-	    READ_AHEAD_DATA_MAX;
+	    EARLY_DATA_MAX;
 }

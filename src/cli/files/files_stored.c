@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "cli/common/early_call.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
 #include "files/manifest_tar.h"
@@ -74,10 +75,56 @@ struct piece_reader {
 	int code;
 };
 
+static json_t *
+make_read_request(const struct piece_reader *reader, const char *sha256)
+{
+	return json_pack("{ss ss}", "queue", reader->queue, "sha256", sha256);
+}
+
+static void
+announce_parts(void *reader, const json_t *parts)
+{
+	EACH_ITEM (sha256, parts)
+		early_call_announce("input.read", make_read_request(reader, json_string_value(sha256)));
+}
+
+/* The reply to an announced call has the whole piece in base64, so those of large files are left out. */
+static void
+announce_contents(const struct piece_reader *reader, const struct manifest *manifest)
+{
+	const char *last = "";
+
+	EACH_ENTRY (entry, manifest) {
+		if (entry->extent_count != 1 || entry->size > 2 * EARLY_DATA_MAX ||
+		    strcmp(entry->extents[0].piece, last) == 0)
+			continue;
+		last = entry->extents[0].piece;
+		early_call_announce("input.read", make_read_request(reader, last));
+	}
+}
+
+/* Returns whether an announced call has delivered the piece. */
+static bool
+take_piece(struct piece_reader *reader, const char *sha256, size_t *len)
+{
+	json_auto_t *request = make_read_request(reader, sha256);
+	char actual[MANIFEST_SHA256_SIZE];
+
+	free(reader->piece);
+	reader->piece = get_bytes(early_call_take("input.read", request, NULL, NULL), "data", len);
+	if (!reader->piece)
+		return false;
+	sha256_hex(reader->piece, *len, actual);
+	return strcmp(actual, sha256) == 0;
+}
+
 static const char *
 get_piece(void *context, const char *sha256, size_t *len)
 {
 	struct piece_reader *reader = context;
+
+	if (take_piece(reader, sha256, len))
+		return reader->piece;
 	const int fd = memfd_create("piece", MFD_CLOEXEC);
 
 	if (fd < 0) {
@@ -100,7 +147,7 @@ files_load_sent(const char *queue, const json_t *task, struct manifest *manifest
 {
 	const char *text = files_find_manifest(get_string_or(task, "files_digest", ""));
 	struct piece_reader reader = { .queue = queue };
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .on_parts = announce_parts, .parts_context = &reader };
 
 	if (text)
 		manifest_parse(manifest, text, strlen(text), &report);
@@ -205,7 +252,7 @@ files_extract(const char *queue, const json_t *task, int directory_fd, const cha
 	struct piece_cache cache = { .get = get_piece, .context = &reader };
 	struct manifest sent = { 0 };
 	struct manifest accepted = { 0 };
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .on_parts = announce_parts, .parts_context = &reader };
 
 	EACH_ITEM (input, json_object_get(task, "inputs"))
 		if (has_string(input, "as", "file"))
@@ -217,6 +264,7 @@ files_extract(const char *queue, const json_t *task, int directory_fd, const cha
 	const char *refused = accept_entries(&sent, directory_fd, &accepted, names, &report);
 	if (!confine_has_room(directory_fd, accepted.count, manifest_size(&accepted)))
 		manifest_fail(&report, MANIFEST_FAILED, "%s", strerror(ENOSPC));
+	announce_contents(&reader, &accepted);
 	manifest_unpack(&accepted, directory_fd, &(struct extent_source){ .get = piece_cache_get, .context = &cache },
 	    &report);
 

@@ -16,18 +16,17 @@
  *                                         call_get_children() call_list() call_read() call_result() has_record()
  *     the store
  *         store_client/client.h           store_client_init() store_discover() store_fail() store_has_piece()
- *                                         store_put_piece() store_send()
- *         store_client/overlap.h          overlap_finish_uploads() overlap_get_piece() overlap_has_uploads()
- *                                         overlap_prefetch() overlap_put_piece()
+ *                                         store_send()
  *         store_client/records.h          store_read_instances() store_record_encode() store_record_id()
  *                                         store_record_parse() store_record_space()
+ *         store_client/window.h           window_announce() window_announce_check() window_announce_file()
+ *                                         window_announce_parts() window_close() window_flush() window_get()
+ *                                         window_has() window_open() window_put() window_skip()
  *     tasks and their files
  *         reader/describe.h               put_id()
  *         reader/sources.h                sources_find()
  *         methods/store/input.h           input_is() inputs_find()
- *         methods/output/returned.h       returned_load()
- *         methods/output/piece_window.h   piece_window_add() piece_window_add_file() piece_window_close()
- *                                         piece_window_get() piece_window_open()
+ *         methods/output/returned.h       returned_find_source() returned_get_piece() returned_load()
  *     the history
  *         history/record.h                history_day_of() history_hash() history_make_label() history_make_record()
  *                                         history_make_spilled_record() history_parse_key()
@@ -41,14 +40,14 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/history/file.h"
-#include "lib/methods/output/piece_window.h"
+#include "lib/methods/output/returned.h"
 #include "lib/methods/store/input.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/retry_key.h"
 #include "lib/reader/sources.h"
 #include "lib/store_client/client.h"
-#include "lib/store_client/overlap.h"
 #include "lib/store_client/records.h"
+#include "lib/store_client/window.h"
 
 struct handle_state {
 	bool connected;

@@ -61,7 +61,8 @@ struct zkq_call {
 	/* If set, gets each EV_WATCH of the handle, and each EV_CONNECTED, before which events may have been lost. */
 	void (*on_watch)(void *context, const struct core_event *event);
 	void *watch_context;
-	void (*on_end)(struct zkq_call *call); /* if set, runs after the method has returned; must not block */
+	/* a server has been too busy for a request, or the link too slow for its body; see store_client/window.h */
+	bool is_throttled;
 	/* this call is one repetition (round) of cluster.watch; setting watch_fired asks for another round */
 	bool watched;
 	enum {

@@ -115,9 +115,9 @@ struct zkq {
 	size_t manifest_bytes;           /* their memory */
 	struct json_t *watched_records;  /* the cache of reader/history.c for cluster.watch, or NULL */
 	size_t watched_record_bytes;
-	struct json_t *uploads;              /* for each recent input, when its upload began; or NULL */
-	struct upload_turn *upload_turns;    /* client.c: the large uploads that are running or waiting, in order */
-	struct overlapped_piece *overlapped; /* overlap.c; the oldest first */
+	struct json_t *uploads;               /* for each recent input, when its upload began; or NULL */
+	struct upload_turn *upload_turns;     /* client.c: the large uploads that are running or waiting, in order */
+	struct piece_request *piece_requests; /* piece_request.c */
 
 	/* reader/results.c: */
 	struct summary_set *summaries;              /* a hash: what cached calls have learned about results */

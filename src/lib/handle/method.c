@@ -138,8 +138,6 @@ run_call(struct zkq_call *call)
 			json_array_clear(call->items);
 	}
 
-	if (call->on_end)
-		call->on_end(call);
 	call_discard(call);
 	call_restore_tree_check(call);
 	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))

@@ -367,6 +367,7 @@ repeat_exchanges(struct zkq_call *call, struct remote_call *remote)
 		if (outage_ms == NEVER || exchange.delivered)
 			outage_ms = link_now_ms() - exchange.silent_ms;
 		silence_note(call->handle, server->url, server->reached);
+		call->is_throttled |= exchange.is_throttled;
 
 		const bool is_patient = link_now_ms() + delay_ms - outage_ms < remote->patience_ms ||
 		    (remote->downloads && !exchange.is_cut && silence_extends(call, server->url)) ||

@@ -120,6 +120,7 @@ reuse_endpoints(struct store_client *client)
 	memcpy(client->endpoints, last->endpoints, sizeof client->endpoints);
 	client->count = last->count;
 	client->current = 0;
+	client->discovered_ms = last->discovered_ms;
 }
 
 int
@@ -139,6 +140,13 @@ store_discover(struct store_client *client)
 		return FAIL(client, error,
 		    "the file store is unavailable: no zkq-store is running for this queue; see 'zkq doctor'");
 	return fail_plainly(client, error);
+}
+
+int
+store_find_instances(struct store_client *client)
+{
+	reuse_endpoints(client);
+	return client->count > 0 ? ZKQ_OK : store_discover(client);
 }
 
 /* ---- turns for large uploads ---- */
@@ -280,6 +288,8 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 		return ZKQ_OK;
 
 	error = http->state == HTTP_REFUSED ? error_of_status(http->status) : ZKQ_ESTOREDOWN;
+	if (error == ZKQ_EBUSY || (http->body_sent > 0 && (http->status == 408 || http->socket_error == ETIMEDOUT)))
+		client->call->is_throttled = true;
 	if (error == ZKQ_ENOENT)
 		return FAIL(client, error, MISSING_TEXT);
 	if (!http->reason[0])
@@ -327,6 +337,7 @@ pause_until(struct store_client *client, int64_t until_ms)
 static void
 report_wait(const struct store_client *client)
 {
+	client->call->is_throttled = true;
 	if (client->emits_waits)
 		call_emit(client->call, json_pack("{sb}", "waiting", true));
 	else
@@ -347,7 +358,7 @@ run_request(struct store_client *client, struct store_request *request, struct h
 	const int64_t busy_until_ms = link_now_ms() + BUSY_PATIENCE_MS;
 	int delay_ms = error == ZKQ_EBUSY ? FIRST_DELAY_MS : 0;
 
-	while (error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms)) {
+	while (!client->tries_once && (error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms))) {
 		if (error == ZKQ_EBUSY && link_now_ms() > began_ms + BUSY_SILENT_MS)
 			report_wait(client);
 		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));

@@ -12,6 +12,7 @@ import zkq
 from zkq import _upload
 from zkq._async import run_blocking
 from zkq._definition import make_task
+from zkq._errors import make_error
 
 
 @pytest.fixture(autouse=True)
@@ -127,3 +128,29 @@ def test_shared_files_are_read_only(client, tmp_path):
     (tmp_path / "ref").write_bytes(random.Random(1).randbytes(100_000))
     os.chmod("ref", 0o644)
     assert client.run(["stat", "-c%a %h", "ref"], share=[tmp_path / "ref"]).output() == b"444 2\n"
+
+
+@pytest.mark.parametrize("code", [None, "Overloaded", "Unreachable", "StoreFull"])
+def test_pieces_are_sent_together_until_the_server_is_busy(code):
+    class Store:
+        pieces, sizes, refusal = {}, [], code
+
+        async def _call_all(self, method, requests):
+            assert sum(len(request.get("data", b"")) for request in requests) <= _upload.GROUP_BYTES_MAX
+            if self.refusal and self.pieces:
+                self.refusal, self.sizes = None, []
+                raise make_error({"code": code, "message": "refused"})
+            self.sizes.append(len(requests))
+            self.pieces.update((request["sha256"], request["data"]) for request in requests if "data" in request)
+            return [{"stored": request["sha256"] in self.pieces} for request in requests]
+
+    pieces = [b"%d" % number for number in range(20)] + [bytes([number]) * (4 << 20) for number in range(3)]
+    expected, store = {hashlib.sha256(piece).hexdigest(): piece for piece in pieces}, Store()
+    if code == "StoreFull":
+        with pytest.raises(zkq.Error, match="refused"):
+            run_blocking(_upload.put_pieces(store, "default", pieces, "input"))
+        return
+    listed = run_blocking(_upload.put_pieces(store, "default", pieces, "input"))
+    assert listed == [(sha256, len(piece)) for sha256, piece in expected.items()]
+    assert store.pieces == expected
+    assert max(store.sizes) == (1 if code else 8)

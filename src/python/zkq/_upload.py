@@ -19,7 +19,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Iterable, Iterator, Mapping, Sequence
 
 from . import _archive, _manifest
-from ._errors import Invalid, Json, TooLarge
+from ._errors import Error, Invalid, Json, TooLarge
 from ._manifest import DIRECTORY, EXTERNAL, FILE, LINK, MEMBER, NO_TIME, PROGRAM, Entry
 from ._manifest import LARGE_PIECE_BYTES, LARGE_PIECES_FROM, PIECE_BYTES, split
 from ._patterns import is_excluded
@@ -32,6 +32,8 @@ Pieces = list[tuple[str, int]]  # checksums and sizes
 INPUT_MAX = 64 << 10  # the limit of the standard input within a task
 INLINE_MEMBERS_MAX = 2048  # with a file store, a larger tree of members is not unpacked by each of them
 NAME_BYTES_MAX = 128
+GROUP_PIECES_MAX, GROUP_BYTES_MAX = 8, 2 * LARGE_PIECE_BYTES  # in flight at once, as in libzkq
+BUSY_CODES = "Overloaded", "Unreachable"  # zkq-web, or a proxy with status 429, may still take one request at a time
 PROGRESS_S = 5
 TEMPLATE = re.compile(r"\{[0-9#./]*\}")
 REPLACEMENT = re.compile(r"\{\{\}|(?<!\$)\{(?:#|([1-9][0-9]{0,2})?(|\.|/|//|/\.))\}")
@@ -254,18 +256,43 @@ def split_data(client: Client, data: bytes) -> Iterator[bytes]:
     return split(data, PIECE_BYTES if client._over_http and len(data) < LARGE_PIECES_FROM else LARGE_PIECE_BYTES)
 
 
-async def _put_piece(client: Client, queue: str, piece: bytes) -> str:
-    request = {"queue": queue, "sha256": hashlib.sha256(piece).hexdigest()}
-    if not (await client._call("input.put", request))["stored"]:
-        await client._call("input.put", {**request, "data": piece})
-    return request["sha256"]
+async def _put_together(client: Client, queue: str, pieces: dict[str, bytes]) -> None:
+    """Ask for all these pieces at once, and then upload those that the store lacks. The keys are their checksums."""
+    requests: list[Json] = [{"queue": queue, "sha256": sha256} for sha256 in pieces]
+    answers = await client._call_all("input.put", requests)
+    missing = [request for request, answer in zip(requests, answers) if not answer["stored"]]
+    await client._call_all("input.put", [{**request, "data": pieces[request["sha256"]]} for request in missing])
+
+
+def _group_pieces(pieces: Iterable[bytes]) -> Iterator[list[bytes]]:
+    """Yield as many consecutive pieces as may be in flight at once."""
+    group: list[bytes] = []
+    for piece in pieces:
+        if len(group) == GROUP_PIECES_MAX or sum(map(len, group)) + len(piece) > GROUP_BYTES_MAX:
+            yield group
+            group = []
+        group.append(piece)
+    if group:
+        yield group
 
 
 async def put_pieces(client: Client, queue: str, pieces: Iterable[bytes], name: str) -> Pieces:
     """Store the pieces that the store lacks. name is for the progress messages."""
-    stored, reported = [], time.monotonic()
-    for piece in pieces:
-        stored.append((await _put_piece(client, queue, piece), len(piece)))
+    stored: Pieces = []
+    reported, is_throttled = time.monotonic(), False
+    for group in _group_pieces(pieces):
+        checksums = [hashlib.sha256(piece).hexdigest() for piece in group]
+        try:
+            if not is_throttled:
+                await _put_together(client, queue, dict(zip(checksums, group)))
+        except Error as error:
+            if len(group) == 1 or error.code not in BUSY_CODES:
+                raise
+            is_throttled = True
+        for sha256, piece in zip(checksums, group):
+            if is_throttled:
+                await _put_together(client, queue, {sha256: piece})
+            stored.append((sha256, len(piece)))
         if time.monotonic() - reported >= PROGRESS_S:
             log.info("sending %s: %d MiB", name, sum(size for _, size in stored) >> 20)
             reported = time.monotonic()
@@ -274,7 +301,7 @@ async def put_pieces(client: Client, queue: str, pieces: Iterable[bytes], name: 
 
 async def put_list(client: Client, queue: str, pieces: Pieces, name: str, kind: str) -> Json:
     """Like upload_bytes(), for the concatenation of stored pieces."""
-    sha256 = await _put_piece(client, queue, "".join("%s %d\n" % piece for piece in pieces).encode())
+    ((sha256, _),) = await put_pieces(client, queue, ["".join("%s %d\n" % piece for piece in pieces).encode()], name)
     return {"name": name, "as": kind, "size": sum(size for _, size in pieces), "sha256": sha256}
 
 

@@ -13,16 +13,19 @@
 
 #define PIECE_HEADER_SIZE (SHA256_HEX_SIZE + 8) /* with the space, seven digits and the newline */
 
-/*
- * The stager answers each piece with one of these bytes, or closes the socket if the store fails. A piece of size 0
- * asks whether the store has the piece with that name.
- */
+/* The stager answers each request of a transfer with one of these bytes, or closes the socket if the store fails. */
 #define PIECE_STORED 'y'
 #define PIECE_MISSING 'n'
 #define PIECE_ACCEPTED 'a' /* the piece is on its way; it is stored once PIECE_FLUSH has been answered */
 
 /* The name of a piece of size 0, which asks the stager to finish its uploads. */
 #define PIECE_FLUSH "0000000000000000000000000000000000000000000000000000000000000000"
+/*
+ * The name of a piece that asks whether the store has other pieces. It consists of their names, each with its NUL, and
+ * gets one answer for each.
+ */
+#define PIECE_QUERY "1111111111111111111111111111111111111111111111111111111111111111"
+#define PIECE_QUERY_MAX 128 /* names; so many answers always fit into the socket */
 
 /* Returns false with errno. */
 bool piece_file_write(int fd, const char *sha256, const char *data, size_t size);

@@ -36,6 +36,8 @@ read_contents(struct probe *probe, const struct manifest *manifest)
 	const char *last = "";
 	size_t len;
 
+	EACH_ENTRY (entry, manifest)
+		window_announce_file(probe->tree.window, 0, entry);
 	EACH_ENTRY (entry, manifest) {
 		for (size_t i = 0; i < entry->extent_count; i++) {
 			const char *piece = entry->extents[i].piece;
@@ -72,14 +74,17 @@ read_trees(const struct sources *sources, int count, bool with_contents)
 {
 	struct probe probe = { .buffer = xmalloc(PIECE_MAX) };
 	struct store_client store;
+	struct store_window window;
 	char id[ID_MAX + 1];
 	int error = ZKQ_OK;
 
 	store_client_init(&store, sources->call, sources->queue, STORE_READ);
 	store.patience_ms = 0;
+	window_open(&window, &store, returned_find_source, &probe.tree);
 	for (const struct source *source = sources->list; error == ZKQ_OK && source < sources->list + count; source++) {
 		id_write(&source->id, id);
 		probe.tree = (struct returned_tree){ .store = &store,
+			.window = &window,
 			.id = id,
 			.worker = source->worker,
 			.root = source->sha256,
@@ -88,6 +93,7 @@ read_trees(const struct sources *sources, int count, bool with_contents)
 		error = read_tree(&probe, with_contents);
 	}
 
+	window_close(&window);
 	free(probe.buffer);
 	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
 		return ZKQ_ENOENT;

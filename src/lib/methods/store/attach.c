@@ -181,7 +181,10 @@ attach_spill(struct zkq_call *call, const char *queue, json_t *value, bool dry_r
 	if (!needs_spill(value))
 		return ZKQ_OK;
 	upload_init(&upload, call, queue, dry_run);
-	return spill(&upload, value);
+	const int error = spill(&upload, value);
+
+	upload_close(&upload);
+	return error;
 }
 
 /* ---- packing local files ---- */
@@ -626,6 +629,7 @@ run_attach(struct zkq_call *call, const json_t *request)
 		error = attach_stdin(&upload, fd, task);
 	if (error == ZKQ_OK && json_array_size(files))
 		error = attach_files(&upload, files, task);
+	upload_close(&upload);
 	return error;
 }
 

@@ -24,7 +24,6 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/handle/silence.h"
-#include "lib/store_client/overlap.h"
 
 #define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")
 #define IDENTITY_SIZE (QUEUE_NAME_MAX + SHA256_HEX_SIZE + sizeof "/ -9223372036854775808 1")
@@ -108,6 +107,13 @@ upload_init(struct upload *upload, struct zkq_call *call, const char *queue, boo
 {
 	*upload = (struct upload){ .dry_run = dry_run, .list = "" };
 	store_client_init(&upload->client, call, queue, STORE_INPUT);
+	window_open(&upload->window, &upload->client, NULL, NULL);
+}
+
+void
+upload_close(struct upload *upload)
+{
+	window_close(&upload->window);
 }
 
 void
@@ -155,11 +161,7 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 		error = call_connect(client->call);
 	if (error != ZKQ_OK)
 		return error;
-
-	error = store_has_piece(client, sha256);
-	if (error == ZKQ_ENOENT)
-		error = overlap_put_piece(client, sha256, data, len);
-	return explain_error(upload, error);
+	return explain_error(upload, window_put(&upload->window, sha256, data, len, true));
 }
 
 /* Waits for the pieces that are on their way. Returns upload->error. */
@@ -167,7 +169,7 @@ static int
 finish_pieces(struct upload *upload)
 {
 	if (upload->error == ZKQ_OK)
-		upload->error = explain_error(upload, overlap_finish_uploads(&upload->client));
+		upload->error = explain_error(upload, window_flush(&upload->window));
 	return upload->error;
 }
 
@@ -310,39 +312,52 @@ input_budget(struct zkq_call *call)
 }
 
 struct piece_reader {
-	struct store_client *client;
-	bool keeps; /* postpone the deletion of each piece */
+	struct store_window *window;
+	struct manifest_report report;
+	json_t *names; /* unless NULL, a set to which the pieces are added */
 	char *piece;
 	int error;
 };
+
+/* Call finish_reading() afterwards. */
+static struct piece_reader
+begin_reading(struct store_window *window)
+{
+	return (struct piece_reader){ .window = window,
+		.report = { .budget = input_budget(window->client->call),
+		    .on_parts = window_announce_parts,
+		    .parts_context = window } };
+}
 
 static const char *
 download_piece(void *context, const char *sha256, size_t *len)
 {
 	struct piece_reader *reader = context;
-	struct store_client *client = reader->client;
+	struct store_client *client = reader->window->client;
 
 	if (!reader->piece)
 		reader->piece = xmalloc(PIECE_MAX);
 	reader->error = sha256_ok(sha256) ? call_connect(client->call) : ZKQ_EDAMAGED;
 	snprintf(client->why, sizeof client->why, "cannot request its list of files");
-	if (reader->error == ZKQ_OK && reader->keeps)
-		reader->error = store_has_piece(client, sha256);
+	if (reader->error == ZKQ_OK && reader->names)
+		put_bool(reader->names, sha256, true);
 	if (reader->error == ZKQ_OK)
-		reader->error = store_get_piece(client, sha256, reader->piece, PIECE_MAX, len);
+		reader->error = window_get(reader->window, sha256, reader->piece, PIECE_MAX, len);
 	return reader->error ? NULL : reader->piece;
 }
 
 /* Frees the memory of the reader, and returns as the functions of client.h do. */
 static int
-finish_reading(struct piece_reader *reader, const struct manifest_report *report)
+finish_reading(struct piece_reader *reader)
 {
+	struct store_client *client = reader->window->client;
+
 	free(reader->piece);
-	if (reader->client->call->failure)
-		return reader->client->call->failure;
-	if (reader->error || report->status == MANIFEST_OK)
+	if (client->call->failure)
+		return client->call->failure;
+	if (reader->error || reader->report.status == MANIFEST_OK)
 		return reader->error;
-	snprintf(reader->client->why, sizeof reader->client->why, "%s", report->message);
+	snprintf(client->why, sizeof client->why, "%s", reader->report.message);
 	return ZKQ_EDAMAGED;
 }
 
@@ -350,12 +365,15 @@ int
 sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct manifest *manifest)
 {
 	struct store_client client;
-	struct piece_reader reader = { .client = &client };
-	struct manifest_report report = { .budget = input_budget(call) };
+	struct store_window window;
 
 	store_client_init(&client, call, queue, STORE_READ);
-	manifest_load_sent(manifest, task, download_piece, &reader, &report);
-	const int error = finish_reading(&reader, &report);
+	window_open(&window, &client, NULL, NULL);
+	struct piece_reader reader = begin_reading(&window);
+
+	manifest_load_sent(manifest, task, download_piece, &reader, &reader.report);
+	window_close(&window);
+	const int error = finish_reading(&reader);
 	if (error != ZKQ_OK)
 		return store_fail(&client, error, "the sent files");
 	return ZKQ_OK;
@@ -410,45 +428,58 @@ input_read_pieces(struct store_client *client, const json_t *input, struct piece
 	return ZKQ_EINVAL;
 }
 
+/* Each of these two functions adds the names of all pieces of an input to a set. */
 static int
-check_list(struct store_client *client, const json_t *input)
+list_file_pieces(struct store_client *client, const json_t *input, json_t *names)
 {
 	const struct arena_mark mark = arena_mark(&client->call->arena);
 	struct piece *pieces = NULL;
 	int count = 0;
-	int error = store_has_piece(client, get_string(input, "sha256"));
+	const int error = input_read_pieces(client, input, &pieces, &count);
 
-	if (error == ZKQ_OK)
-		error = input_read_pieces(client, input, &pieces, &count);
-	for (int i = 0; error == ZKQ_OK && i < count; i++)
-		error = store_has_piece(client, pieces[i].sha256);
+	put_bool(names, get_string(input, "sha256"), true);
+	for (int i = 0; i < count; i++)
+		put_bool(names, pieces[i].sha256, true);
 	arena_release(&client->call->arena, mark);
 	return error;
 }
 
 static int
-check_tree(struct store_client *client, const json_t *input)
+list_tree_pieces(struct store_window *window, const json_t *input, json_t *names)
 {
-	struct piece_reader reader = { .client = client, .keeps = true };
-	struct manifest_report report = { .budget = input_budget(client->call) };
-	const uint64_t bytes_before = client->call->json_bytes;
+	struct zkq_call *call = window->client->call;
+	struct piece_reader reader = begin_reading(window);
+	const uint64_t bytes_before = call->json_bytes;
 	struct manifest manifest = { 0 };
-	const char *previous = "";
 
-	manifest_load(&manifest, get_string(input, "sha256"), NULL, download_piece, &reader, &report);
-	int error = finish_reading(&reader, &report);
-	EACH_ENTRY (entry, &manifest) {
-		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; i++) {
-			const char *piece = entry->extents[i].piece;
-
-			if (strcmp(piece, previous) != 0)
-				error = store_has_piece(client, piece);
-			previous = piece;
-		}
-	}
-
+	reader.names = names;
+	manifest_load(&manifest, get_string(input, "sha256"), NULL, download_piece, &reader, &reader.report);
+	EACH_ENTRY (entry, &manifest)
+		for (size_t i = 0; i < entry->extent_count; i++)
+			put_bool(names, entry->extents[i].piece, true);
 	manifest_free(&manifest);
-	client->call->json_bytes = bytes_before;
+	call->json_bytes = bytes_before;
+	return finish_reading(&reader);
+}
+
+static int
+check_pieces(struct store_client *client, const json_t *input)
+{
+	json_auto_t *names = json_object();
+	struct store_window window;
+	const char *sha256;
+	json_t *unused;
+
+	window_open(&window, client, NULL, NULL);
+	int error = input_is(input, INPUT_ARCHIVE) ? list_tree_pieces(&window, input, names)
+						   : list_file_pieces(client, input, names);
+
+	json_object_foreach (names, sha256, unused)
+		window_announce_check(&window, sha256);
+	json_object_foreach (names, sha256, unused)
+		if (error == ZKQ_OK)
+			error = window_has(&window, sha256);
+	window_close(&window);
 	return error;
 }
 
@@ -462,7 +493,7 @@ check_input(struct store_client *client, const json_t *input)
 	const int64_t uploaded_ms = get_int(client->call->handle->uploads, identity, -CONFIRMED_MS);
 	if (link_now_ms() < uploaded_ms + CONFIRMED_MS)
 		return ZKQ_OK;
-	const int error = input_is(input, INPUT_ARCHIVE) ? check_tree(client, input) : check_list(client, input);
+	const int error = check_pieces(client, input);
 
 	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
 		return call_fail(client->call, ZKQ_EINVAL, "input %s: %s; submit the task with its files again", name,
@@ -556,6 +587,7 @@ static int
 run_get(struct zkq_call *call, const json_t *request)
 {
 	struct store_client client;
+	struct store_window window;
 	struct piece only = { .size = PIECE_MAX };
 	struct piece *pieces = &only;
 	char *data = xmalloc(PIECE_MAX);
@@ -570,14 +602,18 @@ run_get(struct zkq_call *call, const json_t *request)
 	int error = ZKQ_OK;
 	if (json_object_get(request, "size"))
 		error = input_read_pieces(&client, request, &pieces, &count);
+	window_open(&window, &client, NULL, NULL);
+	for (int i = 0; i < count; i++)
+		window_announce(&window, 0, pieces[i].sha256, pieces[i].size);
 	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
 		do
-			error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
+			error = window_get(&window, pieces[i].sha256, data, pieces[i].size, &len);
 		while ((error == ZKQ_ESTOREDOWN || error == ZKQ_EUNREACHABLE) && silence_extends(call, STORE_SOURCE));
 		if (error == ZKQ_OK)
 			written = write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
 	}
 
+	window_close(&window);
 	free(data);
 	if (!written)
 		return call_fail(call, ZKQ_EIO, "cannot write the downloaded input; check that the disk has room");
@@ -614,25 +650,28 @@ read_file(struct zkq_call *call, const json_t *request)
 	char *path = path_normalize(get_string(request, "path"));
 	char *data;
 	struct store_client client;
-	struct piece_reader reader = { .client = &client };
-	struct piece_cache cache = { .get = download_piece, .context = &reader };
-	struct manifest_report report = { .budget = input_budget(call) };
+	struct store_window window;
 	struct manifest manifest = { 0 };
 	size_t len;
 	FILE *out = xcheck(open_memstream(&data, &len));
 
 	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
+	window_open(&window, &client, NULL, NULL);
+	struct piece_reader reader = begin_reading(&window);
+	struct piece_cache cache = { .get = download_piece, .context = &reader };
+
 	manifest_load(&manifest, get_string(request, "sha256"), &(struct manifest_selection){ 0 }, download_piece,
-	    &reader, &report);
+	    &reader, &reader.report);
 	struct manifest_entry *entry = manifest_find(&manifest, path);
 	if (entry && entry->type == ENTRY_FILE && entry->size <= READ_MAX)
 		manifest_read_contents(entry, &(struct extent_source){ .get = piece_cache_get, .context = &cache },
-		    append_data, out, &report);
+		    append_data, out, &reader.report);
 	else
-		manifest_fail(&report, MANIFEST_INVALID, "it has no such file of at most 1 MiB");
+		manifest_fail(&reader.report, MANIFEST_INVALID, "it has no such file of at most 1 MiB");
 	if (fclose(out) != 0)
 		out_of_memory();
-	const int error = finish_reading(&reader, &report);
+	window_close(&window);
+	const int error = finish_reading(&reader);
 	if (error == ZKQ_OK)
 		put_value(call->reply, "data_base64", encode_base64(data, len));
 	manifest_free(&manifest);

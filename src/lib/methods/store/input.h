@@ -9,13 +9,14 @@
 
 #include "codec/input.h"
 #include "files/manifest.h"
-#include "lib/store_client/client.h"
+#include "lib/store_client/window.h"
 
 #define INPUT_NAME_SIZE 129 /* as for the name of a task */
 
-/* Uploads one input after another. It owns only memory in the arena of the call. */
+/* Uploads one input after another. It must not move. */
 struct upload {
 	struct store_client client;
+	struct store_window window;
 	bool dry_run;  /* only compute the checksums */
 	bool progress; /* emit an item for each piece */
 	int error;     /* the first one; nothing is uploaded after it */
@@ -27,8 +28,10 @@ struct upload {
 	size_t list_len, list_room;
 };
 
-/* Prepares for uploads to the store of a queue. Does not block. */
+/* Prepares for uploads to the store of a queue. Does not block. Call upload_close() before the call ends. */
 void upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run);
+/* Cancels the pieces of an input that has not ended. Does not block. */
+void upload_close(struct upload *upload);
 /* Begins an input. name is for messages, and may be any bytes. expected_size is 0 if it is unknown. Does not block. */
 void upload_begin(struct upload *upload, const char *name, int64_t expected_size);
 /* Appends any number of bytes as pieces. */

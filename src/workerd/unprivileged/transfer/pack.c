@@ -22,57 +22,64 @@
 #include "workerd/unprivileged/transfer/changes.h"
 #include "workerd/unprivileged/transfer/kept.h"
 
-#define UNASKED_MAX (64 * 1024) /* asking whether the store has a smaller piece costs more than sending it */
-
 /* The state of an attempt to save the tree, either in the store or in the file. */
 struct packer {
 	const struct pack_conf *conf;
 	const struct manifest *given;
 	struct manifest_report *report;
 	bool to_store, store_failed;
-	bool needs_flush;    /* the stager has answered PIECE_ACCEPTED */
-	json_t *saved;       /* for the SHA-256 of a piece, whether it is known to be saved or to be missing */
+	json_t *saved;       /* the set of the pieces that are saved, or will be after flush_pieces() */
 	uint64_t text_bytes; /* of the manifest */
 };
 
-/* Sends a piece, or with size 0 only its name. Returns the answer, or 0 if the store has failed. */
-static char
-ask_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
+/* Returns false if the store has failed. */
+static bool
+send_request(struct packer *packer, const char *sha256, const char *data, size_t size)
 {
-	const int fd = packer->conf->stager_fd;
-	char answer = 0;
-
-	if (packer->store_failed || !piece_file_write(fd, sha256, data, size) || read(fd, &answer, 1) != 1)
+	if (packer->store_failed || !piece_file_write(packer->conf->stager_fd, sha256, data, size))
 		packer->store_failed = true;
-	packer->conf->on_data(NULL, data, size);
-	packer->needs_flush |= answer == PIECE_ACCEPTED;
-	return answer;
+	return !packer->store_failed;
 }
 
-/* Like ask_stager(), but records and returns whether the store will have the piece after flush_pieces(). */
-static bool
-call_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
+/* Returns the next answer of the stager, or 0 if the store has failed. */
+static char
+read_answer(struct packer *packer)
 {
-	const char answer = ask_stager(packer, sha256, data, size);
-	const bool is_saved = answer == PIECE_STORED || answer == PIECE_ACCEPTED;
+	char answer = 0;
 
-	put_bool(packer->saved, sha256, is_saved);
-	return is_saved;
+	if (packer->store_failed || read(packer->conf->stager_fd, &answer, 1) != 1)
+		packer->store_failed = true;
+	packer->conf->on_data(NULL, NULL, 0);
+	return answer;
 }
 
 static void
 flush_pieces(struct packer *packer)
 {
-	if (packer->needs_flush && ask_stager(packer, PIECE_FLUSH, NULL, 0) != PIECE_STORED)
+	if (!packer->to_store || packer->report->status)
+		return;
+	if (!send_request(packer, PIECE_FLUSH, NULL, 0) || read_answer(packer) != PIECE_STORED)
 		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
 }
 
+/* Asks for each piece in packer->saved, and removes those that the store lacks. Returns whether it has all. */
 static bool
-is_in_store(struct packer *packer, const char *sha256)
+query_saved(struct packer *packer)
 {
-	const json_t *known = json_object_get(packer->saved, sha256);
+	json_auto_t *asked = json_copy(packer->saved);
 
-	return known ? json_is_true(known) : call_stager(packer, sha256, NULL, 0);
+	for (void *next = json_object_iter(asked); next;) {
+		char names[PIECE_QUERY_MAX][SHA256_HEX_SIZE] = { 0 };
+		size_t count = 0;
+
+		for (; next && count < PIECE_QUERY_MAX; next = json_object_iter_next(asked, next))
+			snprintf(names[count++], sizeof *names, "%s", json_object_iter_key(next));
+		send_request(packer, PIECE_QUERY, (const char *)names, count * sizeof *names);
+		for (size_t i = 0; i < count; i++)
+			if (read_answer(packer) != PIECE_STORED)
+				json_object_del(packer->saved, names[i]);
+	}
+	return json_object_size(packer->saved) == json_object_size(asked);
 }
 
 static bool
@@ -89,9 +96,9 @@ put_piece(void *context, const char *data, size_t len, const char *sha256)
 	packer->conf->on_data(NULL, data, len);
 	if (get_bool(packer->saved, sha256))
 		return true;
-	if (packer->to_store)
-		return (len > UNASKED_MAX && is_in_store(packer, sha256)) || call_stager(packer, sha256, data, len);
 	put_bool(packer->saved, sha256, true);
+	if (packer->to_store)
+		return send_request(packer, sha256, data, len) && read_answer(packer) == PIECE_ACCEPTED;
 	return piece_file_write(packer->conf->file_fd, sha256, data, len) || fail_writing(packer->report);
 }
 
@@ -102,36 +109,55 @@ put_text(void *context, const char *data, size_t len, const char *sha256)
 	return put_piece(context, data, len, sha256);
 }
 
-/* Lets a file refer to the pieces from which it came, if it has the same contents and the store has those pieces. */
-static void
-reuse_pieces(struct packer *packer, struct manifest_entry *entry)
+/* Returns the given file with the same path and contents, if that came from pieces. */
+static const struct manifest_entry *
+find_origin(const struct packer *packer, const struct manifest_entry *entry)
 {
 	const struct manifest_entry *old = entry->checksum[0] ? manifest_find(packer->given, entry->path) : NULL;
 
-	if (!old || old->extent_count == 0 || strcmp(old->checksum, entry->checksum) != 0)
-		return;
-	for (size_t i = 0; i < old->extent_count; i++)
-		if (!is_in_store(packer, old->extents[i].piece))
-			return;
-	free(entry->source);
-	entry->source = NULL;
-	entry->extents = xmemdup(old->extents, old->extent_count * sizeof *old->extents);
-	entry->extent_count = old->extent_count;
+	return old && old->extent_count > 0 && strcmp(old->checksum, entry->checksum) == 0 ? old : NULL;
+}
+
+static bool
+is_saved(const struct packer *packer, const struct manifest_entry *entry)
+{
+	for (size_t i = 0; i < entry->extent_count; i++)
+		if (!get_bool(packer->saved, entry->extents[i].piece))
+			return false;
+	return true;
+}
+
+/* Lets each file refer to the pieces from which it came, if it has the same contents and the store has those pieces. */
+static void
+reuse_pieces(struct packer *packer, struct manifest *tree)
+{
+	EACH_ENTRY (entry, tree) {
+		const struct manifest_entry *old = find_origin(packer, entry);
+
+		for (size_t i = 0; old && i < old->extent_count; i++)
+			put_bool(packer->saved, old->extents[i].piece, true);
+	}
+	query_saved(packer);
+	EACH_ENTRY (entry, tree) {
+		const struct manifest_entry *old = find_origin(packer, entry);
+
+		if (!old || !is_saved(packer, old))
+			continue;
+		free(entry->source);
+		entry->source = NULL;
+		entry->extents = xmemdup(old->extents, old->extent_count * sizeof *old->extents);
+		entry->extent_count = old->extent_count;
+	}
 }
 
 /* Nothing refers to the pieces until the result is written, so a prune may have deleted the first ones. */
 static void
 confirm_pieces(struct packer *packer)
 {
-	json_auto_t *saved = json_copy(packer->saved);
-	const char *sha256;
-	json_t *is_saved;
-
-	json_object_foreach (saved, sha256, is_saved)
-		if (json_is_true(is_saved) && !call_stager(packer, sha256, NULL, 0)) {
-			packer->store_failed = true;
-			manifest_fail(packer->report, MANIFEST_FAILED, "the store has lost a piece");
-		}
+	if (packer->report->status || query_saved(packer))
+		return;
+	packer->store_failed = true;
+	manifest_fail(packer->report, MANIFEST_FAILED, "the store has lost a piece");
 }
 
 /* A copy that cannot fit is not begun, because a full disk would harm the other tasks. */
@@ -178,9 +204,9 @@ save_tree(const struct pack_conf *conf, const struct manifest *given, bool to_st
 
 	report->files = (struct manifest_report){ 0 };
 	if (changes_find(&changes, given, conf->id, conf->patterns, &report->files) && changes.has_match) {
-		for (size_t i = 0; to_store && i < tree->count; i++)
-			reuse_pieces(&packer, &tree->entries[i]);
-		if (!to_store)
+		if (to_store)
+			reuse_pieces(&packer, tree);
+		else
 			check_room(&packer, manifest_size(tree));
 		manifest_pack(tree, put_piece, &packer, &report->files);
 		manifest_store(tree, put_text, &packer, report->sha256, &report->files);
