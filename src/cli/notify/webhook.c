@@ -39,6 +39,7 @@ parse_retry_after(const char *value)
 	/* The three forms of a date in RFC 9110. A space also matches the end of the line. */
 	static const char *const forms[] = { " %a, %d %b %Y %T GMT ", " %a, %d-%b-%y %T GMT ", " %a %b %d %T %Y " };
 	const char *digits = value + strspn(value, " \t");
+	const int64_t now_s = cli_wall() / 1000;
 	char *rest;
 	const int64_t seconds = strtoll(digits, &rest, 10);
 
@@ -49,7 +50,7 @@ parse_retry_after(const char *value)
 		const char *end = strptime(value, forms[i], &date);
 
 		if (end && !*end)
-			return MAX(timegm(&date) - cli_wall() / 1000, 1);
+			return MAX(timegm(&date) - now_s, 1);
 	}
 	return 0;
 }
@@ -167,7 +168,8 @@ is_final(const struct reply *reply)
 static bool
 follow_retry_after(const struct reply *reply, int64_t deadline_ms)
 {
-	const int64_t wait_s = MIN(reply->retry_after_s, MAX(deadline_ms - cli_now(), 0) / 1000);
+	const int64_t left_ms = deadline_ms - cli_now();
+	const int64_t wait_s = MIN(reply->retry_after_s, MAX(left_ms, 0) / 1000);
 
 	cli_message("note: waiting %d s after HTTP status %d with Retry-After", (int)wait_s, reply->status);
 	sleep((unsigned)wait_s);
