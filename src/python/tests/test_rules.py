@@ -11,11 +11,12 @@ import random
 import re
 import subprocess
 import threading
+from pathlib import PurePosixPath
 
 import pytest
 
 import zkq
-from zkq._patterns import matches_parts
+from zkq._patterns import matches_parts, split_path
 
 LIST_FILES = ["find", "-L", ".", "-type", "f"]
 
@@ -300,3 +301,9 @@ def test_random_idempotency_keys_are_the_short_lived_kind(cluster, monkeypatch):
     with zkq.Executor(client=client) as executor:
         executor.submit(int)
     assert len(set(keys)) == 3 and all(key.startswith("zkq-request-") for key in keys)
+
+
+def test_paths_are_split_as_by_pathlib():
+    for count in range(1, 5):
+        for path in map("/".join, itertools.product(["", ".", "..", "a", ".b"], repeat=count)):
+            assert split_path(path) == PurePosixPath(re.sub("^/+", "/", path)).parts, path

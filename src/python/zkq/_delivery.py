@@ -39,8 +39,9 @@ class Delivery:
         self._archive, self._directory = archive, directory
         entries = _archive.list_entries(archive)
         self._entries = {_archive.to_local(entry.name): entry for entry in entries}
-        self._new_directories: list[tuple[Path, tarfile.TarInfo]] = []
-        self._private: dict[Path, tempfile.TemporaryDirectory[str]] = {}  # by the directory that they are in
+        self._new_directories: list[tuple[str, tarfile.TarInfo]] = []
+        self._parents: set[str] = set()  # the directories that are known to exist
+        self._private: dict[str, tempfile.TemporaryDirectory[str]] = {}  # by the directory that they are in
         self._numbers = itertools.count()
         _archive.check_size(archive, entries, directory, trusted)
 
@@ -64,7 +65,7 @@ class Delivery:
         # This comes last, because a directory may become read-only, and because new files change its time.
         for path, entry in reversed(self._new_directories):
             with contextlib.suppress(OSError):  # some file systems store no modes
-                path.chmod(stat.S_IMODE(path.stat().st_mode) & ~(0o700 & ~entry.mode))
+                os.chmod(path, stat.S_IMODE(os.stat(path).st_mode) & ~(0o700 & ~entry.mode))
             _set_time(path, entry)
 
     def _run_plan(self, id: str, plan: Plan) -> None:
@@ -92,26 +93,30 @@ class Delivery:
         self._directory.mkdir(parents=True, exist_ok=True)
         temporaries = [self._write_temporary(change, entry) for change, entry in changes]
         for change, _ in changes:
-            if _identify(read_status(self._directory / change.name)) != _identify(change.seen):
+            if _identify(read_status(self._locate(change.name))) != _identify(change.seen):
                 change.decision = Decision.CHANGED
         if not plan.find_blocking():
             for (change, entry), temporary in zip(changes, temporaries):
-                self._put_in_place(self._directory / change.name, entry, temporary)
+                self._put_in_place(self._locate(change.name), entry, temporary)
 
-    def _name_temporary(self, change: Change) -> Path:
+    def _locate(self, name: str) -> str:
+        """Return a local path as text, because pathlib would take most of the time for a tree of small files."""
+        return f"{self._directory}/{name}"
+
+    def _name_temporary(self, change: Change) -> str:
         """Return a private path in the last directory that exists, whose group and default ACL a file gets there."""
-        parent = self._directory.joinpath(*change.name.split("/")[: change.existing])
+        parent = self._locate("/".join(change.name.split("/")[: change.existing]))
         if parent not in self._private:
             self._private[parent] = tempfile.TemporaryDirectory(dir=parent, prefix=_archive.PARTIAL_PREFIX + "-")
-        return Path(self._private[parent].name, str(next(self._numbers)))
+        return f"{self._private[parent].name}/{next(self._numbers)}"
 
-    def _write_temporary(self, change: Change, entry: tarfile.TarInfo) -> Path:
+    def _write_temporary(self, change: Change, entry: tarfile.TarInfo) -> str:
         """Return the path of the new file or link. For a directory, this only checks that it can be created."""
         temporary = self._name_temporary(change)
         if entry.isdir():
             return temporary
         if entry.issym():
-            temporary.symlink_to(change.returned.contents)
+            os.symlink(change.returned.contents, temporary)
         else:
             # The umask, or the default ACL of the directory, limits the mode.
             with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, entry.mode)) as file:
@@ -120,24 +125,26 @@ class Delivery:
                     # A crash of the machine must not take both versions.
                     file.flush()
                     os.fsync(file.fileno())
-                    _inherit_access(temporary, entry.mode, self._directory / change.name)
+                    _inherit_access(Path(temporary), entry.mode, self._directory / change.name)
         _set_time(temporary, entry)
         return temporary
 
-    def _put_in_place(self, path: Path, entry: tarfile.TarInfo, temporary: Path) -> None:
-        path.parent.mkdir(parents=True, exist_ok=True)
+    def _put_in_place(self, path: str, entry: tarfile.TarInfo, temporary: str) -> None:
+        if (parent := path.rpartition("/")[0]) not in self._parents:
+            Path(parent).mkdir(parents=True, exist_ok=True)
+            self._parents.add(parent)
         if entry.isdir():
-            path.mkdir(entry.mode | 0o700, exist_ok=True)
+            Path(path).mkdir(entry.mode | 0o700, exist_ok=True)
             self._new_directories.append((path, entry))
         else:
-            temporary.replace(path)
+            os.replace(temporary, path)
 
 
 def _identify(status: os.stat_result | None) -> tuple[int, ...] | None:
     return status and (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
 
 
-def _set_time(path: Path, entry: tarfile.TarInfo) -> None:
+def _set_time(path: str, entry: tarfile.TarInfo) -> None:
     with contextlib.suppress(OSError, ArithmeticError, ValueError):  # some file systems store no times
         time_ns = int(decimal.Decimal(entry.pax_headers.get("mtime", entry.mtime)) * 10**9)
         os.utime(path, ns=(time_ns, time_ns), follow_symlinks=False)

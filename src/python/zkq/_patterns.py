@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import os
 import re
-from pathlib import PurePosixPath
 from typing import Iterable, Sequence
 
 # An element of a pattern: a set in brackets, or a character that may be escaped.
@@ -34,6 +33,14 @@ CASED_MAX = 0x20000  # no later character has a case
 NOTHING = "(?!)"
 
 
+def split_path(path: str) -> tuple[str, ...]:
+    """Like PurePosixPath(path).parts, which is too slow to use several times for each file of a large tree."""
+    parts = path.split("/")
+    if "" not in parts and "." not in parts:
+        return tuple(parts)
+    return ("/",) * path.startswith("/") + tuple(part for part in parts if part not in ("", "."))
+
+
 def is_excluded(patterns: Iterable[str], name: str) -> bool:
     """Return whether a pattern matches a normalized path, or a directory above it."""
     parts = name.split("/")
@@ -49,7 +56,7 @@ def is_excluded(patterns: Iterable[str], name: str) -> bool:
 
 def covers(pattern: str, name: str) -> bool:
     """Return whether a pattern of "returns" matches a normalized path, or a directory above it."""
-    wanted, parts = PurePosixPath(pattern).parts, PurePosixPath(name).parts
+    wanted, parts = split_path(pattern), split_path(name)
     if wanted == parts[: len(wanted)]:
         return True
     needs_dot = any(part.startswith(".") and not one.startswith((".", "\\.")) for part, one in zip(parts, wanted))

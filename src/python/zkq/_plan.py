@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 import hashlib
 import os
 import re
@@ -18,7 +19,7 @@ from ._archive import is_below, is_trash, resolve_link
 from ._definition import decode
 from ._errors import Invalid, Json
 from ._manifest import DIRECTORY, FILE, LINK, compute_checksum
-from ._patterns import covers
+from ._patterns import covers, split_path
 from ._upload import stat_uncached
 
 ABSENT, SPECIAL = "-", "s"  # further kinds; a returned entry is absent if the task has deleted it
@@ -118,7 +119,7 @@ class Change:
 def parse_entry(item: Json) -> Change:
     """Convert an item of task.manifest."""
     name, history = os.fsdecode(decode(item, "path") or b""), item.get("history", "")
-    if not is_below(name) or name != str(PurePosixPath(name)) or item["type"] not in RETURNED_KINDS:
+    if not is_below(name) or name != "/".join(split_path(name)) or item["type"] not in RETURNED_KINDS:
         raise Invalid(f"returned file {name!r}: not a regular file or a link with a relative path")
     if is_trash(name):
         raise Invalid(f"returned file {name!r}: it is in the trash, so nothing was written")
@@ -127,7 +128,12 @@ def parse_entry(item: Json) -> Change:
     return Change(name, returned, history, bool(history) and not item.get("unchanged"))
 
 
-def read_status(path: Path) -> os.stat_result | None:
+@functools.lru_cache(maxsize=1024)
+def _is_git(part: str) -> bool:
+    return bool(GIT_NAME.fullmatch(INVISIBLE.sub("", part)))
+
+
+def read_status(path: str | Path) -> os.stat_result | None:
     """Like lstat(), but return None for a missing file."""
     try:
         return stat_uncached(str(path), follow_symlinks=False)
@@ -192,15 +198,16 @@ class Plan:
         return PurePosixPath(name) in map(PurePosixPath, self._list_patterns(with_script=True))
 
     def _is_hidden_from_script(self, name: str) -> bool:
-        is_hidden = any(part.startswith(".") for part in PurePosixPath(name).parts)
+        is_hidden = any(part.startswith(".") for part in split_path(name))
         return is_hidden and not self._is_covered(name, with_script=False)
 
-    def _is_protected(self, name: PurePosixPath) -> bool:
+    def _is_protected(self, parts: tuple[str, ...]) -> bool:
         """Like confine_is_protected() in C. A link to the top directory would expose its hidden files."""
-        is_in_git = any(GIT_NAME.fullmatch(INVISIBLE.sub("", part)) for part in name.parts)
-        return not self.trusted and (not name.parts or name.parts[0].startswith(".") or is_in_git)
+        if self.trusted:
+            return False
+        return not parts or parts[0].startswith(".") or any(map(_is_git, parts))
 
-    def _may_follow(self, link: PurePosixPath, name: str) -> bool:
+    def _may_follow(self, link: str, name: str) -> bool:
         """Return whether a local link leads to a directory, and a trusted pattern for name begins with that link."""
         patterns = self._list_patterns(with_script=False) if self.trusted else []
         is_named = any(PurePosixPath(one).is_relative_to(link) and covers(one, name) for one in patterns)
@@ -210,10 +217,10 @@ class Plan:
 
     def _read_local(self, change: Change) -> None:
         """Describe the local file. Something that is in the place of one of its directories counts as SPECIAL."""
-        parts = PurePosixPath(change.name).parts
+        parts = change.name.split("/")
         for count in range(1, len(parts) + 1):
-            name, is_last = PurePosixPath(*parts[:count]), count == len(parts)
-            status = read_status(self.directory / name)
+            name, is_last = "/".join(parts[:count]), count == len(parts)
+            status = read_status(f"{self.directory}/{name}")
             if not status:
                 return
             needs_directory = not is_last or change.returned.kind == DIRECTORY
@@ -255,7 +262,7 @@ class Plan:
     def _limit(self, change: Change) -> Decision:
         if self._is_hidden_from_script(change.name):
             return Decision.HIDDEN if change.history and change.decision not in HARMLESS else Decision.KEEP
-        if self._is_protected(PurePosixPath(change.name)):
+        if self._is_protected(split_path(change.name)):
             return Decision.KEEP if change.decision in HARMLESS else Decision.PROTECTED
         if change.destroys_input and change.followed:
             return Decision.THROUGH_LINK
@@ -283,14 +290,16 @@ class Plan:
         if not self.trusted and (not self._is_covered(str(target)) or self._is_hidden_from_script(str(target))):
             return Decision.LINK_UNREQUESTED
         for _ in range(LINKS_MAX):
-            if self._is_protected(target) or (following := self._follow_first_link(target, change.followed)) == target:
+            if self._is_protected(target.parts):
+                break
+            if (following := self._follow_first_link(target, change.followed)) == target:
                 break
             if not following:
                 return Decision.LINK_LEAVES
             target = following
         if is_trash(target):
             return Decision.LINK_UNREQUESTED
-        return Decision.PROTECTED if self._is_protected(target) else Decision.WRITE
+        return Decision.PROTECTED if self._is_protected(target.parts) else Decision.WRITE
 
     def _follow_first_link(self, name: PurePosixPath, skipped: int) -> PurePosixPath | None:
         """Resolve the first link that will be in a name after the skipped components. Return None if it leaves."""
