@@ -46,6 +46,7 @@ static const struct {
 	[NODE_CANDIDATE]      = { CLUSTER, { R,           R,             R } },
 	[NODE_WORKERS]        = { CLUSTER, { C | D | R,   R,             R } },
 	[NODE_WORKER]         = { CLUSTER, { R,           R,             R } },
+	[NODE_DUPLICATE]      = { CLUSTER, { R,           R,             R } },
 	[NODE_ASSIGN]         = { CLUSTER, { R,           R,             R } }, /* see acl_rights() */
 	[NODE_ASSIGNMENT]     = { CLUSTER, { R,           R,             R } }, /* and OWNER_RIGHTS */
 	[NODE_LIVE]           = { CLUSTER, { R,           R,             R } },

@@ -126,6 +126,7 @@ node_word(enum node_kind kind)
 		[NODE_CANDIDATE] = "candidate",
 		[NODE_WORKERS] = "workers",
 		[NODE_WORKER] = "worker",
+		[NODE_DUPLICATE] = "duplicate",
 		[NODE_LOGKEYS] = "logkeys",
 		[NODE_LOGKEY] = "logkey",
 		[NODE_FILEKEY] = "filekey",

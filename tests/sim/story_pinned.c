@@ -212,6 +212,22 @@ START_TEST(a_worker_that_is_lost_stays_drained)
 }
 END_TEST
 
+/* The registration from before a reboot looks like that of another machine, but only until its session expires. */
+START_TEST(a_rebooted_worker_is_no_duplicate)
+{
+	begin();
+	story_run_ms(story, 1000 * _i);
+	story_forget(story);
+	actor_reboot(story_actor(story, "w2"));
+	actor_start(story_actor(story, "w2"));
+	story_run_ms(story, 60000);
+	for (int i = 0; i < story_lines(story); i++)
+		ck_assert_ptr_null(strstr(story_line(story, i), "duplicate"));
+	ck_assert_ptr_nonnull(find(SIM_ROOT "/workers/w2"));
+	story_end(story);
+}
+END_TEST
+
 /* ---- rolling runs ---- */
 
 /*
@@ -378,6 +394,7 @@ story_pinned(void)
 	tcase_add_loop_test(tests, a_cancel_ends_only_the_drain_of_an_untouched_worker, 0, 3);
 	tcase_add_test(tests, the_drain_of_an_operator_is_left_alone);
 	tcase_add_test(tests, a_worker_that_is_lost_stays_drained);
+	tcase_add_loop_test(tests, a_rebooted_worker_is_no_duplicate, 0, 4);
 	tcase_add_loop_test(tests, a_drained_run_has_one_worker_out_of_service, 0, 2);
 	tcase_add_loop_test(tests, a_lost_worker_stops_a_rolling_run, 0, 2);
 	tcase_add_test(tests, a_member_that_is_being_ended_keeps_its_turn);

@@ -102,6 +102,9 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	case NODE_WORKER:
 		snprintf(to, size, " %cworker %s", sign, node.worker);
 		break;
+	case NODE_DUPLICATE:
+		snprintf(to, size, " %cduplicate %s", sign, node.worker);
+		break;
 	case NODE_ASSIGNMENT:
 		if (sign != '=')
 			snprintf(to, size, " %cfolder %s#%d", sign, node.worker,

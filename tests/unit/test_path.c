@@ -84,6 +84,7 @@ static const struct {
 	{ "/zkq/queues/q/storekeys/s-1.output" },
 	{ "/zkq/roster" },
 	{ "/zkq/roster/w1" },
+	{ "/zkq/workers/w1.abcdefg1" },
 	{ "/zkq/history" },
 	{ "/zkq/history/2026-12-24T18" },
 	{ "/zkq/queues/render/requests" },

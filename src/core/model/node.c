@@ -119,6 +119,15 @@ node_assignment(const char *worker, const char *inc)
 }
 
 struct node
+node_duplicate(const char *worker, const char *inc)
+{
+	struct node node = node_assignment(worker, inc);
+
+	node.kind = NODE_DUPLICATE;
+	return node;
+}
+
+struct node
 node_live(const char *worker, const char *inc, uint32_t r)
 {
 	struct node node = node_assignment(worker, inc);

@@ -44,6 +44,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	[PROBLEM_QUEUE_UNSERVED] = { "QueueUnserved", "warning", "queue", "No worker takes tasks of queue ", "",
 	    SEEN_BY_ALL },
 	[PROBLEM_WORKER_LOST] = { "WorkerLost", "warning", "worker", "Worker ", " is lost", SEEN_BY_ALL },
+	[PROBLEM_WORKER_DUPLICATE] = { "WorkerDuplicate", "warning", "worker", "Two workers have the name ", "",
+	    SEEN_BY_CLIENTS },
 	[PROBLEM_WORKER_UNHEALTHY] = { "WorkerUnhealthy", "warning", "worker", "Worker ", " is unhealthy",
 	    SEEN_BY_ALL },
 	[PROBLEM_WORKER_FAILING] = { "WorkerFailing", "warning", "worker", "Tasks keep failing on worker ", "",

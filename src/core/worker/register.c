@@ -206,6 +206,17 @@ on_report_read(struct worker *worker, const struct zk_reply *reply)
 
 /* ---- register transaction ---- */
 
+static struct record
+describe_self(const struct worker *worker)
+{
+	struct record record = { .kind = REC_WORKER, .worker = worker->self };
+
+	memcpy(record.worker.inc, worker->inc, sizeof worker->inc);
+	record.worker.r = worker->r;
+	record.worker.at_wall_ms = worker->wall_ms;
+	return record;
+}
+
 static void
 send_registration(struct worker *worker)
 {
@@ -220,10 +231,7 @@ send_registration(struct worker *worker)
 	effect->lease.r = worker->r;
 	effect->lease.kill_by_ms = worker->lease.kill_by_ms;
 
-	struct record record = { .kind = REC_WORKER, .worker = worker->self }, report = { .kind = REC_REPORT };
-	memcpy(record.worker.inc, worker->inc, sizeof worker->inc);
-	record.worker.r = worker->r;
-	record.worker.at_wall_ms = worker->wall_ms;
+	struct record record = describe_self(worker), report = { .kind = REC_REPORT };
 	worker->reg.record_sent = true;
 	worker->reg.requesting = worker->reg.key_queue[0] && !worker->assignment.exists;
 	if (worker->reg.requesting) {
@@ -236,6 +244,8 @@ send_registration(struct worker *worker)
 
 	struct zk_request *multi = plan_multi(plan, "register", TAG_REGISTER, 0);
 	struct node name = node_of_worker(NODE_WORKER, worker->name);
+	if (worker->reg.duplicate_exists)
+		add_delete(plan, multi, node_duplicate(worker->name, worker->inc), ANY_VERSION);
 	if (worker->reg.del_holder)
 		add_delete(plan, multi, name, ANY_VERSION);
 	if (worker->reg.del_live)
@@ -277,6 +287,29 @@ take_over(struct worker *worker)
 	send_registration(worker);
 }
 
+/*
+ * Creates workers/<w>.<inc>, by which clients learn of this machine. That waits until the holder cannot be this
+ * worker's own run from before a reboot. A server ends a session at most one tick, or half a timeout, late.
+ */
+static void
+announce_duplicate(struct worker *worker)
+{
+	struct registration *reg = &worker->reg;
+
+	if (!reg->duplicate_at_ms)
+		reg->duplicate_at_ms = worker->now_ms + reg->session_timeout_ms * 3LL / 2;
+	if (worker->now_ms < reg->duplicate_at_ms) {
+		if (reg->duplicate_at_ms < reg->at_ms)
+			reg->at_ms = reg->duplicate_at_ms;
+	} else if (!reg->duplicate_exists) {
+		const struct record record = describe_self(worker);
+
+		add_create(worker->plan, plan_multi(worker->plan, "duplicate", TAG_DUPLICATE, 0),
+		    node_duplicate(worker->name, worker->inc), CREATE_EPHEMERAL, &record);
+		reg->may_be_duplicate = true;
+	}
+}
+
 static void
 handle_blocked(struct worker *worker)
 {
@@ -285,6 +318,7 @@ handle_blocked(struct worker *worker)
 	assert(worker->holder.exists);
 	worker->reg.state = REG_BLOCKED;
 	worker->reg.at_ms = worker->now_ms + (here ? BLOCKED_HERE_MS : BLOCKED_AWAY_MS);
+	announce_duplicate(worker);
 	if (worker->reg.blocked_logged)
 		return;
 	worker->reg.blocked_logged = true;
@@ -311,6 +345,8 @@ handle_registered(struct worker *worker)
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->reg.blocked_logged = worker->reg.no_tree_logged = worker->reg.refused_logged = false;
 	worker->reg.request_logged = false;
+	worker->reg.may_be_duplicate = false;
+	worker->reg.duplicate_at_ms = 0;
 	worker->reg.session = worker->session;
 	worker->drain.time_known = false;
 	worker->finish.contested = 0;
@@ -432,6 +468,8 @@ handle_read(struct worker *worker, const struct zk_reply *reply)
 		worker->reg.broken = true;
 	} else if (reply->tag == TAG_HOLDER) {
 		store_holder(worker, reply);
+	} else if (reply->tag == TAG_DUPLICATE_READ) {
+		worker->reg.duplicate_exists = reply->rc == RC_OK;
 	} else if (reply->rc == RC_OK) {
 		if (!on_report_read(worker, reply))
 			return;
@@ -555,12 +593,15 @@ register_drive(struct worker *worker)
 		    worker->finish.verifying || worker->reg.waiting)
 			break;
 		worker->reg.state = REG_READING;
-		worker->reg.waiting = 2;
-		worker->reg.broken = worker->reg.denied = false;
+		worker->reg.waiting = 2 + worker->reg.may_be_duplicate;
+		worker->reg.broken = worker->reg.denied = worker->reg.duplicate_exists = false;
 		plan_sync(worker->plan, TAG_SYNC, 0, node_plain(NODE_ROOT));
 		plan_get(worker->plan, TAG_OWN_REPORT, 0, node_assignment(worker->name, worker->inc), REC_REPORT,
 		    false);
 		plan_get(worker->plan, TAG_HOLDER, 0, node_of_worker(NODE_WORKER, worker->name), REC_WORKER, true);
+		if (worker->reg.may_be_duplicate)
+			plan_exists(worker->plan, TAG_DUPLICATE_READ, 0, node_duplicate(worker->name, worker->inc),
+			    false);
 		break;
 	case REG_DONE:
 		if (!worker->reg.record_sent) {
@@ -584,6 +625,7 @@ register_reply(struct worker *worker, const struct zk_reply *reply)
 	switch (reply->tag) {
 	case TAG_OWN_REPORT:
 	case TAG_HOLDER:
+	case TAG_DUPLICATE_READ:
 		handle_read(worker, reply);
 		break;
 	case TAG_HOLDER_REPORT:

@@ -47,6 +47,11 @@ struct registration {
 	char key_queue[QUEUE_NAME_MAX + 1]; /* see worker_set_key_queue() */
 	bool record_sent;                   /* the last registration has the current queues and pin */
 	bool name_wanted, name_busy;        /* workers/<w> must be checked and watched; that request is in flight */
+	/* While another worker holds the name: */
+	int32_t session_timeout_ms; /* of this worker, as an estimate of the holder's */
+	int64_t duplicate_at_ms;    /* when the holder counts as alive; 0 = the wait has not begun */
+	bool may_be_duplicate;      /* workers/<w>.<inc> may exist, so each attempt to register reads it */
+	bool duplicate_exists;      /* the result of that read */
 };
 
 /* The record in workers/<w>, which identifies the process that holds this worker's name. That may be this one. */

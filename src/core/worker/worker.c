@@ -183,7 +183,9 @@ on_connected(struct worker *worker, const struct core_event *event)
 	if (worker->session && worker->session != event->session.id)
 		on_expired(worker);
 	worker->session = event->session.id;
-	worker->connected = false; /* until use_connection() */
+	worker->reg.session_timeout_ms = event->session.timeout_ms;
+	worker->reg.duplicate_at_ms = 0; /* an outage of the ensemble also prolongs the sessions of dead processes */
+	worker->connected = false;       /* until use_connection() */
 	/* Without a lease, claims may have been revoked in a history that a restore has undone. */
 	if (worker->claims.count && !renew_holds(worker, true))
 		restore_check_read_root(&worker->restore, 0, false);
@@ -242,6 +244,7 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 		restore_check_note_own(&worker->restore, node_assignment(worker->name, worker->inc), &reply->stat);
 	switch (reply->tag) {
 	case TAG_SYNC:
+	case TAG_DUPLICATE: /* the next attempt to register reads the outcome */
 		break;
 	case TAG_RESTORE:
 		if (restore_check_reply(&worker->restore, reply, worker->now_ms))
@@ -252,6 +255,7 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 	case TAG_OWN_REPORT:
 	case TAG_HOLDER:
 	case TAG_HOLDER_REPORT:
+	case TAG_DUPLICATE_READ:
 	case TAG_REGISTER:
 	case TAG_NAME:
 	case TAG_LOGKEY:

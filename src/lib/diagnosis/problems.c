@@ -249,6 +249,20 @@ diagnose_input(struct problem_list *list, const struct tree_snapshot *snapshot, 
 	}
 }
 
+static void
+add_duplicate(void *context, const struct zk_reply *reply)
+{
+	struct problem_list *list = context;
+
+	if (has_record(reply))
+		problem_add(list,
+		    (struct problem){ .code = PROBLEM_WORKER_DUPLICATE,
+			.subject = arena_string(list->arena, reply->node.worker),
+			.since_ms = reply->stat.ctime_ms,
+			.cause = worker_describe_duplicate(list->arena, &reply->record.worker),
+			.effect = "it gets no tasks; give it another name in its zkq.conf, or stop it" });
+}
+
 static int
 check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 {
@@ -268,7 +282,10 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 		if (has_string(worker, "state", "down") && !json_object_get(worker, "drain"))
 			problem_check_down_worker(list, get_string(worker, "name"), get_time(worker, "since"));
 
-	return explain_problems(diagnosis, list);
+	struct zkq_call *call = diagnosis->list.call;
+	const int error = ignore_denial(call, worker_read_duplicates(call, tree, add_duplicate, list));
+
+	return error != ZKQ_OK ? error : explain_problems(diagnosis, list);
 }
 
 static void

@@ -253,6 +253,70 @@ class Lease(unittest.TestCase):
             twin.expected = True
             cluster.judge([one], {"done"})
 
+    @stories.sanitized
+    def test_duplicate_worker_name_is_a_problem(self):
+        """A job on all workers does not omit the second machine in silence."""
+        with Cluster() as cluster:
+
+            def find_duplicates():
+                problems = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]
+                return [problem for problem in problems if problem["code"] == "WorkerDuplicate"]
+
+            def run_everywhere(*options):
+                return cluster.zkq("run", "-q", "--all-workers", *options, "true")
+
+            cluster.dispatcher("d1")
+            first = cluster.worker("w1", extra=["--label=old"])
+            cluster.worker("w2")
+            cluster.ready(2)
+            for words in ["cron", "set", "job", "--at=never", "--all-workers", "true"], ["queue", "create", "other"]:
+                self.assertEqual(cluster.zkq(*words).returncode, 0)
+            cluster.worker("w3", queues="other")
+            options = ["--state-dir=%s/state-clone" % cluster.folder, "--label=new", "--session-timeout=2s"]
+            clone = cluster.worker("w1", extra=options)
+            (problem,) = cluster.wait(find_duplicates, 60, "the doctor reports the second worker")
+            self.assertEqual(problem["object"], "Two workers have the name w1")
+            self.assertIn("waits on host %s (pid " % os.uname().nodename, problem["value"])
+
+            for done in (
+                run_everywhere(),
+                run_everywhere("--where=new"),
+                cluster.zkq("cron", "run", "--all-workers", "job"),
+            ):
+                self.assertNotEqual(done.returncode, 0)
+                self.assertIn("worker w1: a second worker with this name waits on host", done.stderr)
+            for option in "--not-on=w1", "--where=old", "--queue=other":
+                self.assertEqual(run_everywhere(option).returncode, 0, option)
+            self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
+            dump = cluster.zkq("admin", "export").stdout
+            done = cluster.zkq("admin", "import", "--root=/copy", "--json", text=dump)
+            self.assertEqual((json.loads(done.stdout)["foreign_znodes"], cluster.children("/copy/workers")), (0, []))
+
+            first.terminate()
+            workers = cluster.root + "/workers"
+            cluster.wait(lambda: "registered as" in clone.log(), 30, "the second worker has the name")
+            self.assertCountEqual(cluster.children(workers), ["w1", "w2", "w3"])
+            # A coordinator that was killed during the wait leaves such a znode until its session expires.
+            data = cluster.client.get(workers + "/w1")[0]
+            cluster.client.create("%s/w1.%s" % (workers, json.loads(data)["inc"]), data, ephemeral=True)
+            self.assertEqual(find_duplicates(), [])
+            self.assertEqual(run_everywhere().returncode, 0)
+
+    @stories.slow
+    def test_suspended_coordinator_spares_its_runner(self):
+        """The runner is silent only because it gets no ping. The pause is longer than an interval and the limit."""
+        with Cluster(short_timeouts=True) as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", 1)
+            cluster.ready(1)
+            coordinator = cluster.coordinator_pid("w1")
+            os.kill(coordinator, signal.SIGSTOP)
+            time.sleep(47)
+            os.kill(coordinator, signal.SIGCONT)
+            cluster.wait(lambda: "(registration 2)" in worker.log(), 30, "the worker has registered again")
+            self.assertEqual(cluster.zkq("run", "true").returncode, 0)
+            self.assertNotIn("killing it", worker.log())
+
     def test_short_disconnection_keeps_the_attempt(self):
         with Cluster(session_s=6, lost_after_s=12) as cluster, self.proxied(cluster) as proxy:
             ledger, _, one = self.two_workers(cluster, proxy)

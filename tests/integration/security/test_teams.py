@@ -130,7 +130,7 @@ class Teams(TeamCase):
                     expected = "cdrwa" if key == "admin" else row[columns[key]] if key else "r" * (path == self.root)
                     if key and key.startswith("sales") and ("/queues/render" in path or ":render:" in path):
                         expected = ""
-                    if key and key.endswith(".worker") and path.endswith(SAMPLES["inc"]):
+                    if key and key.endswith(".worker") and re.search("/assign/[^/]+$", path):
                         expected = "r"  # the assignment znode of a worker with another key
                     if key and key.endswith(".worker") and path == self.root + "/assign":
                         expected = "r"  # the leader creates their assignment znodes

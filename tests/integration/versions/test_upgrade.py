@@ -129,3 +129,30 @@ class Daemons(unittest.TestCase):
             self.assertEqual(cluster.zkq("wait", job).returncode, 0)
             self.assertCountEqual(ledger.lines(), [[str(index)] for index in range(1, tasks + 1)])
             cluster.judge()
+
+    def test_duplicate_worker_name_beside_old_programs(self):
+        """They do not know the znode of the second worker, and neither stumble over it nor copy it."""
+        with mixed.Cluster(OLD) as cluster:
+            cluster.dispatcher("d1")
+            first = cluster.worker("w1")
+            cluster.ready(1)
+            cluster.version = NEW
+            cluster.worker("w1", extra=["--state-dir=%s/state-clone" % cluster.folder, "--session-timeout=2s"])
+            cluster.wait(lambda: len(cluster.children(cluster.root + "/workers")) == 2, 60, "it is announced")
+            self.assertIn("a second worker", cluster.zkq("run", "--all-workers", "true").stderr)
+
+            cluster.version = OLD
+            cluster.daemons[0].terminate()
+            cluster.dispatcher("d2")
+            for words in ["run", "true"], ["worker", "list"], ["doctor"]:
+                self.assertEqual(cluster.zkq(*words).returncode, 0, words)
+            dump = cluster.zkq("admin", "export").stdout
+            self.assertEqual(cluster.zkq("admin", "import", "--root=/copy", text=dump).returncode, 0)
+            self.assertEqual(cluster.children("/copy/workers"), [])
+            self.assertIn("does not belong to zkq", cluster.zkq("admin", "fsck", "--repair").stdout)
+            self.assertEqual(len(cluster.children(cluster.root + "/workers")), 2)
+
+            first.terminate()
+            self.assertEqual(cluster.zkq("run", "true").returncode, 0)
+            self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
+            cluster.judge()

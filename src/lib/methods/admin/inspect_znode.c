@@ -34,8 +34,8 @@ static void
 check_owner(const struct inspection *state, const struct tree_node *node)
 {
 	enum node_kind kind = node->node.kind;
-	const bool must_be_ephemeral = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LIVE ||
-	    kind == NODE_STORE_INSTANCE || node_has_token(kind);
+	const bool must_be_ephemeral = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_DUPLICATE ||
+	    kind == NODE_LIVE || kind == NODE_STORE_INSTANCE || node_has_token(kind);
 	const bool may_be_ephemeral = must_be_ephemeral || kind == NODE_INBOX_TASK || kind == NODE_JOB;
 
 	if (must_be_ephemeral && !node->stat.owner) {
@@ -111,6 +111,7 @@ record_kind_of(enum node_kind kind)
 	case NODE_CANDIDATE:
 		return REC_CANDIDATE;
 	case NODE_WORKER:
+	case NODE_DUPLICATE:
 	case NODE_ROSTER_WORKER:
 		return REC_WORKER;
 	case NODE_ASSIGNMENT:
@@ -198,6 +199,7 @@ report_record(const struct inspection *state, enum violation_code code, const st
 		break;
 	case NODE_CANDIDATE:
 	case NODE_WORKER:
+	case NODE_DUPLICATE:
 		one->advice = "delete it: its daemon recreates it";
 		violation_delete(one, node);
 		break;

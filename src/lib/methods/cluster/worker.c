@@ -289,6 +289,39 @@ worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each,
 	return call_read(call, each, context);
 }
 
+/* The znode of a coordinator that has died can outlast the registration of its successor. */
+static bool
+has_registered(const struct tree *tree, const struct node *duplicate)
+{
+	const struct worker *worker = worker_find_by_name(tree, duplicate->worker);
+
+	while (worker && strcmp(worker->inc, duplicate->inc) != 0)
+		worker = worker->next_same_name;
+	return worker && worker->live == LIVE_PRESENT;
+}
+
+int
+worker_read_duplicates(struct zkq_call *call, const struct tree *tree, reply_fn *each, void *context)
+{
+	const struct zk_reply *workers = call_list(call, node_plain(NODE_WORKERS));
+	const int error = call_await_optional(call, workers);
+
+	if (error != ZKQ_OK)
+		return error;
+
+	EACH_CHILD (child, workers, NODE_DUPLICATE)
+		if (!has_registered(tree, child))
+			plan_get(&call->plan, 0, 0, *child, REC_WORKER, false);
+	return call_read(call, each, context);
+}
+
+const char *
+worker_describe_duplicate(struct arena *arena, const struct rec_worker *record)
+{
+	return arena_printf(arena, "a second worker with this name waits on host %s (pid %lld)",
+	    record->process.host ? record->process.host : "?", (long long)record->process.pid);
+}
+
 /* Returns when a leader found the worker of a roster entry gone; 0 = none has yet. */
 static int64_t
 worker_down_ms(const struct zk_reply *entry)

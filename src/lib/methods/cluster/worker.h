@@ -29,6 +29,13 @@ int worker_add_down(struct zkq_call *call, json_t *array);
  */
 int worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each, void *context);
 /*
+ * Reads the records of the workers that wait because another one has their name. each may get a reply without a
+ * record. Returns an error of call_await_optional().
+ */
+int worker_read_duplicates(struct zkq_call *call, const struct tree *tree, reply_fn *each, void *context);
+/* Returns a clause, in arena, that names the machine of such a record. */
+const char *worker_describe_duplicate(struct arena *arena, const struct rec_worker *record);
+/*
  * Reads the dispatchers, the leader first. *array is always a new array, and is empty after an error. Returns an error
  * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.
  */

@@ -132,6 +132,10 @@ add_worker(struct zkq_call *call, const char *job_name, const json_t *worker, js
 			"worker %s stays drained, because %s; repeat that run with its values, retry it, resume the "
 			"worker, or name only the others",
 			name, get_string(worker, "detail")));
+	} else if (has_string(worker, "reason", "duplicate")) {
+		return reject_workers(call, job_name,
+		    arena_printf(&call->arena, "worker %s: %s; give it another name, stop it, or name only the others",
+			name, get_string(worker, "detail")));
 	} else if (!get_bool(worker, "available")) {
 		return reject_workers(call, job_name,
 		    arena_printf(&call->arena, "worker %s is %s; wait until it is available, or name only the others",
