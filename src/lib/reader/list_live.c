@@ -21,6 +21,7 @@
 #include "core/tree/waiting.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/connect.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/list.h"
 
@@ -438,7 +439,7 @@ list_candidates(struct candidates *candidates)
 	return error;
 }
 
-int
+static int
 list_live_tasks(struct task_list *list, const struct queue *const *queues)
 {
 	struct candidates candidates = { .list = list, .omits_ended = true };
@@ -451,6 +452,54 @@ list_live_tasks(struct task_list *list, const struct queue *const *queues)
 	if (list->filter.after_id && candidates.count > 0)
 		qsort(candidates.items, (size_t)candidates.count, sizeof *candidates.items, compare_ids);
 	return list_candidates(&candidates);
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp((*(const struct queue *const *)a)->name, (*(const struct queue *const *)b)->name);
+}
+
+int
+list_find_queues(const struct task_list *list, const struct queue ***found)
+{
+	const struct tree *tree = tree_snapshot_tree(&list->snapshot);
+	const struct queue **queues = *found = xcalloc(HASH_COUNT(tree->queues) + 1, sizeof *queues);
+	const char *only = list->filter.queue;
+	bool denied = false;
+	size_t count = 0;
+
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
+		if (queue->gone || (only && strcmp(queue->name, only) != 0))
+			continue;
+		/* Omit the queues that cannot be read, unless that is all of them. */
+		if (queue->broken == RC_NOAUTH || !call_sees_queue(list->call, queue->name))
+			denied = true;
+		else
+			queues[count++] = queue;
+	}
+
+	qsort(queues, count, sizeof *queues, compare_names);
+	if (count > 0)
+		return ZKQ_OK;
+
+	if (only && !call_sees_queue(list->call, only))
+		return ZKQ_ENOQUEUE; /* see explain_missing_queue() */
+	if (denied)
+		return ZKQ_ENOAUTH;
+	return only ? ZKQ_ENOQUEUE : ZKQ_OK;
+}
+
+int
+list_snapshot_tasks(struct task_list *list)
+{
+	const struct queue **queues;
+	int error = list_find_queues(list, &queues);
+
+	if (error == ZKQ_OK && filter_allows_live(&list->filter))
+		error = list_live_tasks(list, queues);
+	free(queues);
+	return error;
 }
 
 static void

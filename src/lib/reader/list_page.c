@@ -132,7 +132,7 @@ struct queue_search {
 	struct page *page;
 	const char *name;
 	const struct zk_reply *live; /* the listing of the segments that can have live tasks */
-	bool has_setting;            /* as for list_results_and_records() */
+	bool has_setting;            /* as for list_ended_tasks() */
 	int64_t next;                /* the first segment that has not been searched completely */
 	uint32_t *segments;          /* later ones that have results or records; one can appear repeatedly */
 	int count, room;
