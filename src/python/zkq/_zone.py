@@ -20,7 +20,8 @@ def _is_utc(name: str) -> bool:
 
 def _make_error(name: str) -> Invalid:
     return Invalid(
-        f"the time zone '{name}' is not known to this machine; install the package tzdata, or give a datetime with tzinfo"
+        f"the time zone '{name}' is not known to this machine; install the package tzdata (or tzdata-legacy for old "
+        "names such as US/Eastern), or give a datetime with tzinfo"
     )
 
 
