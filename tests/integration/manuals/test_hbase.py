@@ -48,19 +48,22 @@ class RollingRestart(unittest.TestCase):
         self.assertEqual(self.hbase.regions(), self.regions)
 
     def check_aborts(self):
-        """All servers have the same mistake in their configuration. The first repair is wrong too."""
-        for settings, command, message in (
-            (ABORTS_WITH_REGIONS, self.command, "cannot load the regions|has stopped after its start"),
-            (ABORTS_AT_START, "zkq retry --wait last", "has not started"),
-        ):
-            self.hbase.settings = dict.fromkeys(SERVERS, settings)
-            self.expect(command, 1, message, [RS1])
+        """The first server stops after it has got its regions. Two wrong repairs, for all servers, abort it sooner."""
+        machine, launch = self.site.machines["rs1"], self.hbase.launcher + ' "$@"'
+        machine.install("hbase", '%s || exit\n[ "$5" != load ] || %s stop %s' % (launch, self.hbase.control, RS1))
+        self.expect(self.command, 1, "has stopped unexpectedly", [RS1])
+        machine.install("hbase", "exec " + launch)
+        for settings, message in (ABORTS_WITH_REGIONS, "has stopped unexpectedly"), (ABORTS_AT_START, "not started"):
             self.hbase.wait_until_live(RS2, RS3)
+            self.hbase.settings = dict.fromkeys(SERVERS, settings)
+            self.expect("zkq retry --wait last", 1, message, [RS1])
             self.assertFalse(self.hbase.is_running(RS1))
         self.hbase.settings = dict.fromkeys(SERVERS, {})
-        self.expect("zkq retry --wait last", 0, "", [RS1, RS2, RS3])
+        self.expect(
+            "zkq retry -q --wait last >/dev/null && zkq logs --no-header last", 0, "(healthy\n){3}", [RS1, RS2, RS3]
+        )
         self.hbase.wait_until_live(*SERVERS)
-        self.assertEqual(self.hbase.regions().count(RS1), self.regions.count(RS1))
+        self.assertEqual(self.hbase.regions(), self.regions)
 
     def check_server_down_before(self):
         """The master still lists the killed server at first."""

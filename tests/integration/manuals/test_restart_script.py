@@ -116,11 +116,14 @@ class Script(unittest.TestCase):
         for count, fault in enumerate((self.hbase.start, self.hbase.kill, self.hbase.stop), 1):
             self.hbase.start(OWN)
             self.hbase.after[LOAD] = lambda: fault(OWN)
-            self.check_failure("has stopped after its start", [UNLOAD, RESTART] + [LOAD] * count)
+            self.check_failure("has stopped unexpectedly", [UNLOAD, RESTART] + [LOAD] * count)
 
     def test_regions_cannot_be_moved(self):
         self.hbase.after[LOAD] = lambda: False
         self.check_failure("cannot load the regions", [UNLOAD, RESTART, LOAD])
+        self.hbase.after[UNLOAD] = lambda: self.hbase.stop(OWN) or False
+        self.check_failure("has stopped unexpectedly", [UNLOAD])
+        self.hbase.start(OWN)
         write(self.folder + "/hang", "#!/bin/sh\nexec sleep 600\n", 0o755)
         self.assertRegex(
             self.run_script("hbase=%s/hang" % self.folder, "move_timeout_s=1")[1], "timed out.*\nerror: cannot unload"

@@ -99,6 +99,8 @@ class Site(unittest.TestCase):
             self.check_sidebar(page)
             self.check_search(page, "backfill", "zkq-schedules.7")
             self.check_search(page, "--keep-results", "zkq-retry.1")
+            self.check_search(page, "uninstall", "zkq-install.7")
+            self.check_search(page, "quorum loss", "zkq-ensemble.7")
             self.check_phone(page)
             self.check_colors(page)
             self.check_requests(page)
