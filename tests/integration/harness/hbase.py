@@ -262,7 +262,9 @@ def run(jars):
     with tempfile.TemporaryDirectory(prefix="zkq-hbase-") as folder:
         os.chmod(folder, 0o755)
         ensemble = zkserver.Ensemble(tick_ms=2000, folder=folder + "/zk", heap="512m")
+        # The checklist of zkq-ensemble(7), because the user cannot restart this server.
         ensemble.four_letter_words += ",conf"
+        ensemble.servers[0].settings = ["maxClientCnxns=300", "autopurge.purgeInterval=1"]
         with ensemble, HBase(jars, ensemble.connect_string, folder) as hbase:
             print("ZooKeeper        %s (%s/zoo.cfg)" % (ensemble.connect_string, ensemble.servers[0].folder))
             print("master           " + hbase.master_url)

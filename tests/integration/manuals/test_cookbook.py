@@ -224,6 +224,11 @@ class Tasks(unittest.TestCase):
             self.assertEqual(hbase.restarts, [rs1, rs2, rs2, rs3])
             self.assertEqual(hbase.regions, {server: [server] for server in SERVERS})
 
+            # A user who forgets --rolling still restarts one server at a time.
+            hbase.calls.clear()
+            site.desk.output("zkq run --all-workers --where role==hbase ./restart.sh")
+            self.assertEqual([verb for verb, _ in hbase.calls], ["unload", "restart", "load"] * 3)
+
     @stories.slow
     @recipe("A rolling restart with a control script")
     def test_control_script(self, site):
