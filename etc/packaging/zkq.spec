@@ -44,6 +44,7 @@ fi
 /opt/zkq
 %dir /etc/zkq
 %dir /usr/lib/systemd/system/run-.scope.d
+%dir /usr/lib/systemd/system/scope.d
 %dir /usr/lib/systemd/system/session-.scope.d
 %config(noreplace) /etc/logrotate.d/zkq-web
 %config(noreplace) /etc/zkq/zkq.conf

@@ -20,7 +20,7 @@ TASKS = r"""cat > /srv/session <<'END'
 trap : TERM
 su - root -c 'touch /tmp/ready-session; exec sleep infinity' | cat
 sleep 4; systemctl -q is-active "$(cat /run/scope)" && touch /tmp/had-session
-systemctl -q is-active run-other.scope && touch /tmp/had-scope
+systemctl -q is-active named.scope && touch /tmp/had-scope
 END
 cat > /srv/service <<'END'
 trap 'sleep 4; test -d /run/database && touch /tmp/had-service; exit 1' TERM
@@ -42,7 +42,7 @@ def check_removed(machine):
         20,
         "the units of the worker have stopped",
     )
-    machine.run("test ! -e /lib/systemd/system/session-.scope.d && test ! -e /lib/systemd/system/run-.scope.d")
+    machine.run("! ls -d /lib/systemd/system/*scope.d")
     check_login(machine)
 
 
@@ -54,8 +54,8 @@ def check_power_off(case, machine, prepare=lambda: None):
         "systemd-run -q -p DefaultDependencies=no su - root -c "
         "'grep -om1 \"session-.*scope\" /proc/self/cgroup > /run/scope; exec sleep infinity'"
     )
-    machine.run("systemd-run -q -p DefaultDependencies=no systemd-run -q --scope --unit=run-other sleep infinity")
-    machine.run("until systemctl -q is-active run-other.scope; do sleep 0.1; done")
+    machine.run("systemd-run -q -p DefaultDependencies=no systemd-run -q --scope --unit=named sleep infinity")
+    machine.run("until systemctl -q is-active named.scope; do sleep 0.1; done")
     tasks = [
         machine.submit("sh /srv/session"),
         machine.submit("sh /srv/service"),

@@ -126,6 +126,26 @@ class Units(unittest.TestCase):
             self.assertEqual(machine.run("runuser -u zkq-worker -- " + readable).split(), ["default.worker", "worker"])
             self.assertEqual(machine.run("runuser -u zkq-store -- " + readable).split(), ["store"])
 
+    def test_env_file(self):
+        """Only root can read the file. A reload and a restart of the coordinator both reach the runner."""
+        with Machine() as machine:
+            machine.run(
+                """set -e
+                mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
+                printf '[zookeeper]\nzk = %s\n[worker]\nuser = zkq-task\nenv-file = /etc/zkq/env\n' > /etc/zkq/zkq.conf
+                echo JAVA_HOME=start | install -m 600 /dev/stdin /etc/zkq/env
+                zkq admin init
+                systemctl start zkq-dispatcher zkq-worker; zkq ping --wait"""
+                % machine.install()
+            )
+            self.assertEqual(machine.run("zkq run -q printenv JAVA_HOME"), "start\n")
+            runner = machine.pid("zkq-runner")
+            for action in "reload", "restart":
+                machine.run("echo JAVA_HOME={0} > /etc/zkq/env; systemctl {0} zkq-worker".format(action))
+                wait_until(lambda: machine.run("zkq run -q printenv JAVA_HOME").strip() == action, 30, action)
+            self.assertEqual(machine.pid("zkq-runner"), runner)
+            self.assertNotIn("env-file", machine.run("journalctl -u zkq-worker -u zkq-runner"))
+
     def test_port_of_web_is_never_free(self):
         with Machine() as machine:
             machine.run(
