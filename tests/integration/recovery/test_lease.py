@@ -317,6 +317,18 @@ class Lease(unittest.TestCase):
             self.assertEqual(cluster.zkq("run", "true").returncode, 0)
             self.assertNotIn("killing it", worker.log())
 
+    @stories.slow
+    def test_silent_runner_is_noticed(self):
+        with Cluster(short_timeouts=True) as cluster:
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", 1)
+            cluster.ready(1)
+            began = time.monotonic()
+            worker.suspend()
+            cluster.wait(lambda: "the runner process is suspended" in worker.log(), 120, "the coordinator warns")
+            self.assertGreater(time.monotonic() - began, 29)
+            worker.signal(signal.SIGCONT)
+
     def test_short_disconnection_keeps_the_attempt(self):
         with Cluster(session_s=6, lost_after_s=12) as cluster, self.proxied(cluster) as proxy:
             ledger, _, one = self.two_workers(cluster, proxy)

@@ -113,8 +113,8 @@ struct coordinator {
 	int sweep_passes;
 	/* Disk space for task output. The runner measures it, so that a hung disk cannot block the coordinator. */
 	struct disk_space disk;
-	int64_t last_message_ms;          /* when the last message from the runner arrived */
-	int64_t requested_ms;             /* when the oldest unanswered message was sent to the runner; 0 = none */
+	int64_t silent_ms;    /* the sum of the intervals of the pings since the last message from the runner */
+	int64_t requested_ms; /* when the oldest unanswered message was sent to the runner; 0 = none */
 	bool timing_answer, unresponsive; /* the timer "answer" is set; the runner has missed UNRESPONSIVE_MS */
 	int64_t runner_gone_ms;           /* when the runner was found dead; 0 = it is alive */
 	int64_t gone_poll_ms;             /* delay until the next check for the dead runner's processes */
@@ -511,15 +511,15 @@ on_answer_late(void *context)
 
 /*
  * Kills a runner that has been silent for too long. A runner that an operator has stopped with a signal only causes a
- * warning. every_ms is the interval at which the runner is pinged.
+ * warning. every_ms is the interval until the next call. Intervals are added up instead of reading the clock, so that a
+ * pause of this process is not blamed on the runner.
  */
 static void
 watch_runner(struct coordinator *c, int64_t every_ms)
 {
-	int64_t timeout_limit_ms = 2 * worker_options.lost_after_ms;
-	bool silent = clock_boot_ms() >
-	    c->last_message_ms + every_ms + (timeout_limit_ms > SILENT_MIN_MS ? timeout_limit_ms : SILENT_MIN_MS);
+	const bool silent = c->silent_ms >= SILENT_MIN_MS && c->silent_ms >= 2 * worker_options.lost_after_ms;
 
+	c->silent_ms += every_ms;
 	if (silent && !runner_is_stopped(c, false))
 		kill_runner(c, "has hung");
 	else if (silent && !c->stop_logged)
@@ -1092,7 +1092,7 @@ on_frame(void *context, const char *data, size_t len)
 	struct coordinator *c = context;
 	struct message message;
 
-	c->last_message_ms = clock_boot_ms();
+	c->silent_ms = 0;
 	c->requested_ms = 0;
 	/*
 	 * The worker was reported as unhealthy while the runner was silent. MSG_REGISTERED makes the runner send its
@@ -1265,7 +1265,6 @@ coordinator_run(int fd)
 	}
 	attach(c);
 	send_snapshot(c); /* the HTTP process may have requested a snapshot before the coordinator started */
-	c->last_message_ms = clock_boot_ms();
 	timer_set(c->load, LOAD_EVERY_MS);
 	int code = driver_run(&c->driver);
 	driver_close(&c->driver);
