@@ -329,6 +329,31 @@ class Users(unittest.TestCase):
         self.assertTrue(os.path.exists(folder + "/canary/old"))
         self.assertFalse(os.path.exists(folder + "/anna/new"))
 
+    def test_worker_without_root_needs_a_queue_for_its_user(self):
+        """Otherwise it would look healthy while all tasks wait."""
+        cluster = self.cluster
+        cluster.write_people(PEOPLE % cluster.folder + "alias:x:%d:%d::/:/bin/sh\n" % (ANNA, ANNA))
+
+        def start(name, *options):
+            state = "%s/anna/%s" % (cluster.folder, name)
+            words = cluster.program("zkq-worker")
+            at = words.index(cluster.folder) + 1  # after the mounts, which need root
+            words[at:at] = ["setpriv", "--reuid=%d" % ANNA, "--regid=%d" % ANNA, "--clear-groups"]
+            words += ["--zk=" + cluster.ensemble.connect_string, "--name=" + name, "--state-dir=" + state]
+            worker = stories.Worker(name, [*words, "--queues=alien", *options], cluster.environment, cluster.folder)
+            worker.expected = True
+            cluster.daemons.append(worker)
+            return worker
+
+        for user in "bert", "unknown":
+            worker = start("refused", "--user=" + user)
+            self.assertEqual(worker.process.wait(60), 78)
+            self.assertIn("not root, so it cannot run tasks as %s; start it as root" % user, worker.log())
+        for options in [], ["--user=anna"], ["--user=alias"]:
+            worker = start("accepted", *options)
+            cluster.wait(lambda: "registered as" in worker.log(), 30, "the worker runs")
+            worker.terminate()
+
     def test_work_directory(self):
         """Root creates it for the user of the tasks, and the worker is unhealthy while its file system fails."""
         cluster, work = self.cluster, self.cluster.folder + "/srv/work"
