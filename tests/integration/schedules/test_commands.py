@@ -2,6 +2,7 @@
 """Tests the zkq cron commands on a real ensemble, with and without a dispatcher."""
 import json
 import os
+import re
 import unittest
 
 from harness import stories
@@ -30,6 +31,23 @@ class Cron(unittest.TestCase):
                     "cron", "set", "report", "--replace", "--at=@yearly", "--overlap=allow", *options, "true"
                 )
                 self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_advice_removes_a_restriction(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            options = ["--at=@yearly", "--retries=2", "--where=ssd", "--not-on=w2"]
+            self.assertIn("omit it", cluster.zkq("cron", "set", "a", "--at=@yearly", "--where=", "true").stderr)
+            self.assertEqual(cluster.zkq("cron", "set", "a", *options, "true").returncode, 0)
+            for option in "where", "not-on":
+                done = cluster.zkq("cron", "set", "a", "--%s=" % option)
+                self.assertEqual(done.returncode, 64)
+                self.assertRegex(done.stderr, "an empty --%s does not remove .*'zkq cron export'" % option)
+                lines = cluster.zkq("cron", "export").stdout.splitlines(True)
+                kept = "".join(line for line in lines if option + ":" not in line)
+                self.assertEqual(cluster.zkq("cron", "apply", "-", text=kept).returncode, 0)
+                self.assertNotIn(option, cluster.zkq("cron", "export").stdout)
+            self.assertIn("retries: 2", cluster.zkq("cron", "export").stdout)
 
     @stories.sanitized
     def test_maintenance_window(self):
@@ -144,8 +162,10 @@ class Cron(unittest.TestCase):
             listed = json.loads(zkq("list", "--json").stdout)["items"]
             self.assertEqual([(one["name"], one["paused"]) for one in listed], [("nightly", False), ("yearly", True)])
             self.assertIn("there is no leader", zkq("remove", "yearly").stderr)
-            cluster.dispatcher("d2")
+            second = cluster.dispatcher("d2")
             cluster.wait(lambda: "yearly" not in zkq("list").stdout, 30, "the new leader has removed the schedule")
+            earlier = r"schedule yearly created by \S+ \d+ s before this leader"
+            cluster.wait(lambda: re.search(earlier, second.log()), 30, "it has logged the earlier changes as such")
             self.assertIn("    command: [echo, hello]\n", zkq("show", "nightly").stdout)
             task = zkq("run", "--wait", "nightly").stdout.strip()
             self.assertEqual(cluster.result(task)["state"], "done")
