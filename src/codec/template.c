@@ -9,6 +9,7 @@
 #include "codec/template.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,6 +22,8 @@
 #define OTHER_SHELLS "csh tcsh fish" /* shells with non-POSIX quoting rules */
 #define SHELLS POSIX_SHELLS " " OTHER_SHELLS
 #define SHELL_WRAPPERS "su runuser sg flock" /* programs that take a user, a group or a lock file before -c */
+#define ITEM_PREFIX "zkq_"                   /* of the variables that pass an item to a shell text */
+#define SHOWN_ITEMS_MAX 16                   /* template_show_script() copies the text for each */
 #define LITERAL_BRACE "{{}"
 #define NESTING_MAX 32   /* depth of quotes and parentheses tracked in a script */
 #define DOCUMENTS_MAX 64 /* here-documents tracked per script; each costs a search for its end */
@@ -419,6 +422,29 @@ add_assignments(const struct expansion *expansion, const char *script)
 	return arena_printf(expansion->arena, "%.*s%s%s", len, script, expansion->assignments.data, script + len);
 }
 
+const char *
+template_show_script(struct arena *arena, const char *script)
+{
+	const char *shown = script;
+	char name[32], value[256];
+	int len;
+
+	for (int count = 0; count < SHOWN_ITEMS_MAX; count++) {
+		len = 0;
+		if (sscanf(shown, ITEM_PREFIX "%9[0-9]='%255[^']';%n", name, value, &len) != 2 || !len ||
+		    shown[len] != ' ')
+			return shown;
+
+		const char *reference = arena_printf(arena, "${" ITEM_PREFIX "%s+\"$" ITEM_PREFIX "%s\"}", name, name);
+		const char *rest = shown + len + 1, *at = strstr(rest, reference);
+
+		if (!at || !is_harmless(value))
+			break;
+		shown = arena_printf(arena, "%.*s%s%s", (int)(at - rest), rest, value, at + strlen(reference));
+	}
+	return script;
+}
+
 static const char *
 expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 {
@@ -625,7 +651,7 @@ template_expand(struct arena *arena, struct task_spec *spec, const struct templa
 {
 	struct expansion expansion = { .arena = arena,
 		.index = arena_printf(arena, "%d", values->index),
-		.prefix = "zkq_",
+		.prefix = ITEM_PREFIX,
 		.has_item = values->column_count > 0,
 		.has_columns = values->has_columns };
 

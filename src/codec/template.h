@@ -24,6 +24,12 @@ struct template_values {
  */
 const char *template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values);
 
+/*
+ * For display only: returns a member's shell text with its items in place of the variables that protect them from the
+ * shell. Any other text, and one with an item that needs this protection, is returned as it is. The result is in arena.
+ */
+const char *template_show_script(struct arena *arena, const char *script);
+
 /* Returns whether a field that template_expand_variables() expands contains TASK_REFERENCE. */
 bool template_has_references(const struct task_spec *spec);
 /*

@@ -340,6 +340,17 @@ print_causes(const json_t *job)
 	causes_free(&causes);
 }
 
+/* A member's shell text gets its item through a variable. command has the item in its place, but may be cut short. */
+static void
+show_item_in_place(json_t *definition, const char *command)
+{
+	const size_t len = strlen(command);
+
+	if (json_object_get(definition, "shell_args") || (len >= 3 && strcmp(command + len - 3, "...") == 0))
+		return;
+	put_string(definition, json_object_get(definition, "argv") ? "argv" : "shell", command);
+}
+
 /*
  * Without its definition, a task still has a few of the fields as members of its own. A record of the history has an
  * excerpt in place of the definition.
@@ -360,6 +371,8 @@ print_definition(const json_t *task)
 		/* The arguments of a notification have the whole URL of its webhook. */
 		if (has_prefix(get_string_or(task, "command", ""), "zkq notify ") && json_object_get(shown, "argv"))
 			put_string(shown, "argv", get_string(task, "command"));
+		else if (get_string(task, "item"))
+			show_item_in_place(shown, get_string_or(task, "command", "..."));
 		task_print_definition(shown, json_object_get(task, "inherited_variables"));
 	} else {
 		print_text("About", "", task, "description");

@@ -128,6 +128,22 @@ class JobIds(unittest.TestCase):
         zkq("update", "--start-at=now", later)
         zkq("wait", blocked)
 
+    def test_command_shows_the_item_in_its_place(self):
+        """Only an item that the shell would interpret shows the variable that protects it."""
+        self.client.write("list", "ns:table1\na;b\n")
+        long = "echo {} " + "x" * 5000
+        for words, shown in (
+            (["--", "sh", "-c", "echo {} {}"], "Command +sh -c 'echo ns:table1 ns:table1'\n"),
+            (["--shell", "echo {}"], "Shell +echo ns:table1\n"),
+            (["--shell", long], "x{5000}"),
+        ):
+            job = self.client.submit("--hold", "--each", "list", *words)
+            self.assertRegex(self.client.zkq("show", job + "[1]").stdout, shown)
+            self.client.zkq("release", job)
+            self.client.zkq("wait", job)
+            commands = [self.items("status", "%s[%d]" % (job, index))[0]["command"] for index in (1, 2)]
+            self.assertEqual(["zkq_1" in command for command in commands], [False, True])
+
     def test_items(self):
         """The list is too long for the job's result, so the retry takes the items from the results of the members."""
         zkq, bad = self.client.zkq, ["bad/box 0/it's %d" % number for number in range(9)]
