@@ -86,6 +86,7 @@ const struct option_hint cron_hints[] = {
 	{ "after after-any after-fail dependency",
 	    "--follows makes a schedule wait for another one; --file runs several steps as a pipeline" },
 	{ "start-by", "--start-within limits how late a task of a schedule may start" },
+	{ "jitter splay random-delay", "a ~ in --at spreads the times of schedules: --at='~ 4 * * *'" },
 	{ "hold", "'zkq cron pause' stops a schedule from creating tasks" },
 	{ 0 },
 };
