@@ -349,8 +349,12 @@ print_next_steps(void)
 		    "On other machines: install zkq, copy /etc/zkq with tar or rsync -a, and start the daemons.\n"
 		    "A machine that only runs a worker needs no key but keys/worker.\n");
 	else
-		admin_key_print("\nNext: copy the key file to the other machines, with the same path and permissions,\n"
-				"and start zkq-dispatcher and zkq-worker there.\n");
+		admin_key_print(
+		    "\nNext: copy the keys to the other machines, with the same paths and permissions,\n"
+		    "and start zkq-dispatcher and zkq-worker there.\n"
+		    "The admin key controls the whole cluster. A machine that only runs a worker needs no key\n"
+		    "but keys/worker%s.\n",
+		    settings.auth_file ? ", which 'zkq admin key worker --new' creates" : "");
 }
 
 static int

@@ -128,12 +128,12 @@ print_finding(const json_t *finding, int others)
 /*
  * Large logs are only a note, because zkq does not know the size of the disk. A full disk stops the server, though, so
  * that note is important, and so is the one that the logs are unchecked. The latter would make cron send mail about a
- * healthy cluster, so --quiet omits it.
+ * healthy cluster, so --quiet omits it. The same holds for the note that local users can bypass the access key.
  */
 static bool
 is_important(const json_t *finding)
 {
-	if (has_string(finding, "code", "ServerDetailsDenied"))
+	if (has_any(finding, "code", "ServerDetailsDenied QuorumPortsLocal"))
 		return !settings.quiet;
 	return !has_any(finding, "level", "ok note") || has_string(finding, "code", "LogsLarge");
 }
@@ -170,14 +170,26 @@ choose_exit_code(const json_t *reply)
 	return code;
 }
 
+/* Counts the entries that print_findings() has left, in which repetitions are merged. */
+static void
+print_totals(const json_t *findings)
+{
+	long long errors = 0, warnings = 0, notes = 0;
+
+	EACH_ITEM (finding, findings) {
+		errors += has_string(finding, "level", "error");
+		warnings += has_string(finding, "level", "warning");
+		notes += has_string(finding, "level", "note");
+	}
+	print_out("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings, plural(warnings),
+	    notes, plural(notes), settings.verbose ? "" : "; --verbose shows all checks");
+}
+
 static int
 cmd_doctor(int argc, char **argv)
 {
 	json_t *reply;
 	const int error = cli_try("cluster.doctor", json_pack("{sb}", "dry_run", dry_run), NULL, NULL, &reply);
-	const long long errors = get_count(reply, "errors");
-	const long long warnings = get_count(reply, "warnings");
-	const long long notes = get_count(reply, "notes");
 
 	if (!settings.json)
 		print_findings(json_object_get(reply, "items"));
@@ -186,8 +198,7 @@ cmd_doctor(int argc, char **argv)
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet)
-		print_out("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings,
-		    plural(warnings), notes, plural(notes), settings.verbose ? "" : "; --verbose shows all checks");
+		print_totals(json_object_get(reply, "items"));
 	return choose_exit_code(reply);
 }
 

@@ -125,7 +125,7 @@ check_ensemble(const struct checker *checker)
 		REPORT(checker, LEVEL_NOTE, "OneServerListed", "ensemble",
 		    "only one server is listed: clients lose their sessions when it stops", NAME_ALL_SERVERS);
 	else if (known)
-		REPORT(checker, LEVEL_OK, "EnsembleOk", "ensemble", "{servers} servers, {reachable} reachable",
+		REPORT(checker, LEVEL_OK, "EnsembleOk", "ensemble", "{servers} servers listed, {reachable} reachable",
 		    .values = { NUMBER("servers", facts->server_count), NUMBER("reachable", count_reachable(facts)) });
 }
 
@@ -396,7 +396,7 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 	if (server->disk_bytes > LOGS_LARGE)
 		REPORT(checker, LEVEL_NOTE, "LogsLarge", "{server}",
 		    "has {gigabytes} GB of transaction logs and snapshots, and stops if its disk becomes full",
-		    "set autopurge.purgeInterval and snapSizeLimitInKb in its zoo.cfg; see zkq-install(7)",
+		    "set autopurge.purgeInterval and snapSizeLimitInKb in its zoo.cfg; see zkq-ensemble(7)",
 		    .values = { SERVER(server), NUMBER("gigabytes", server->disk_bytes >> 30) });
 	if (server->max_files > 0 && server->open_files * 10 > server->max_files * 8)
 		REPORT(checker, LEVEL_WARNING, "FileDescriptorsLow", "{server}",

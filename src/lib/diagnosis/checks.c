@@ -21,9 +21,9 @@ static const struct {
 		SETUP
 	} finds;
 } checks[] = {
-	{ "problems", NEEDS_TREE, check_problems, INCIDENT },
 	{ "server", NEEDS_NOTHING, check_servers, INCIDENT },
 	{ "ensemble", NEEDS_NOTHING, check_ensemble, INCIDENT },
+	{ "problems", NEEDS_TREE, check_problems, INCIDENT },
 	{ "version", NEEDS_NOTHING, check_versions, SETUP },
 	{ "words", NEEDS_NOTHING, check_four_letter, SETUP },
 	{ "session", NEEDS_NOTHING, check_session, SETUP },

@@ -3086,7 +3086,7 @@ render   everybody   -                  none
     errors = [item for item in answer["items"] if item["level"] == "error"]
     if (
         answer["schema"] != "zkq.cluster.doctor/1"
-        or answer["items"][0]["code"] != "NoLeader"
+        or [item["code"] for item in answer["items"][:3]] != ["ServerOk", "Standalone", "NoLeader"]
         or "zkq-dispatcher" not in errors[0]["next"]
     ):
         failures.append("doctor --json: %r" % answer)
@@ -3280,6 +3280,7 @@ def keys():
                 "Tree  /zkq, new; ",
                 "Conf  %s, updated with the servers\n" % conf[1],
                 "Next: copy",
+                "needs no key\nbut keys/worker",
             ],
         )
         with open(conf[1], "w") as file:

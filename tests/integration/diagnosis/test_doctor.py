@@ -250,7 +250,7 @@ class Doctor(unittest.TestCase):
             cluster.worker("w1")
             cluster.ready(1)
             _, items = examine(cluster)
-            self.one(items, "ok", "ensemble", "3 servers, 3 reachable")
+            self.one(items, "ok", "ensemble", "3 servers listed, 3 reachable")
             self.assertEqual(len(found(items, "ok", "server")), 3)
             stopped = next(one for one in cluster.ensemble.servers if one.mode() == "follower")
             cluster.ensemble.kill_server(stopped)
@@ -267,6 +267,32 @@ class Doctor(unittest.TestCase):
             self.assertEqual(len(found(items, "error", "session")), 1)
             cluster.ensemble.resume_server(paused)
             cluster.wait(lambda: cluster.zkq("ping").returncode == 0, 30, "they serve again")
+
+    @stories.slow
+    @stories.direct
+    def test_prepared_ensemble(self):
+        """After the checklist of zkq-ensemble(7), the only warnings are of the version and of the single machine."""
+        cluster = Cluster(3)
+        cluster.ensemble.max_connections = 300
+        cluster.ensemble.four_letter_words = "srvr,ruok,conf,mntr"
+        with cluster:
+            cluster.environment["ZKQ_CONFIG"] = cluster.folder + "/zkq.conf"
+            open(cluster.environment["ZKQ_CONFIG"], "w", encoding="utf-8").close()
+            self.assertEqual(cluster.zkq("admin", "init").returncode, 0)
+            cluster.open_options = []
+            cluster.dispatcher("d1")
+            cluster.dispatcher("d2")
+            for path, mode in (cluster.folder, 0o711), (os.path.dirname(cluster.folder), 0o711):
+                os.chmod(path, mode)
+            cluster.worker("w1", extra=["--user=nobody"] if os.geteuid() == 0 else [])
+            cluster.wait(lambda: found(examine(cluster)[1], "ok", "workers"), 60, "the worker is up")
+            self.none_but(examine(cluster)[1], ["version"])
+
+            # The three servers share one entry for their version, and it counts once.
+            text = cluster.zkq("doctor").stdout
+            self.assertRegex(text, "\n0 errors, %d warning" % len(re.findall("(?m)^warning ", text)))
+            self.assertIn("any local user can join the ensemble", text)
+            self.assertNotIn("any local user", cluster.zkq("doctor", "--quiet").stdout)
 
     def test_daemon_logs_an_unknown_error(self):
         """Only a server with a quorum has local sessions, in which it refuses ephemeral znodes."""
