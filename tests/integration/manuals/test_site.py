@@ -166,7 +166,9 @@ class Site(unittest.TestCase):
         page.click(".md-search__input")
         page.wait_for_text("Type to start searching", selector=".md-search-result__meta")
         page.press(query)
-        page.wait(lambda: query.lstrip("-") in page.text(".md-search-result__list"), "the search finds " + query)
+        page.wait(
+            lambda: query.lstrip("-") in page.text(".md-search-result__list").lower(), "the search finds " + query
+        )
 
     def check_search(self, page, query, name):
         """The search for a word or an option leads to the page with this name."""
