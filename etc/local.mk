@@ -39,6 +39,8 @@ dist_logrotate_DATA = %D%/logrotate/zkq-web
 
 rundropindir = $(systemdsystemunitdir)/run-.scope.d
 dist_rundropin_DATA = %D%/systemd/run-.scope.d/zkq.conf
+scopedropindir = $(systemdsystemunitdir)/scope.d
+dist_scopedropin_DATA = %D%/systemd/scope.d/zkq.conf
 sessiondropindir = $(systemdsystemunitdir)/session-.scope.d
 dist_sessiondropin_DATA = %D%/systemd/session-.scope.d/zkq.conf
 
