@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/sha256.h"
+#include "core/util/digest.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 
@@ -22,7 +23,7 @@ compute_hmac(const void *key, size_t key_len, const char *text, uint8_t digest[S
 
 	hmac_sha256_set_key(&context, key_len, key);
 	hmac_sha256_update(&context, strlen(text), (const uint8_t *)text);
-	hmac_sha256_digest(&context, SHA256_DIGEST_SIZE, digest);
+	WRITE_DIGEST(hmac_sha256_digest, &context, SHA256_DIGEST_SIZE, digest);
 }
 
 static void

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/sha256.h"
+#include "core/util/digest.h"
 #include "io/random.h"
 
 #define TAGS_MAX 65536 /* 512 KiB; 98% of the pieces of 10 GiB have a slot of their own */
@@ -38,7 +39,7 @@ compute_tag(const char *sha256, const char *data, size_t len)
 
 	umac64_update(&umac, SHA256_TEXT_SIZE - 1, (const uint8_t *)sha256);
 	umac64_update(&umac, len, (const uint8_t *)data);
-	umac64_digest(&umac, sizeof tag, (uint8_t *)&tag);
+	WRITE_DIGEST(umac64_digest, &umac, sizeof tag, (uint8_t *)&tag);
 	return tag;
 }
 
