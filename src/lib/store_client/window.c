@@ -67,12 +67,9 @@ create_slot(struct store_window *window, int number, const char *sha256, size_t 
 {
 	struct slot *slot = xmalloc(sizeof *slot);
 
-	*slot = (struct slot){ .read.key = slot->key,
-		.use.on_end = on_request_end,
-		.window = window,
-		.number = number,
-		.size = (uint32_t)size };
+	*slot = (struct slot){ .use.on_end = on_request_end, .window = window, .number = number, .size = (uint32_t)size };
 	snprintf(slot->key, sizeof slot->key, "%s", sha256);
+	slot->read.key = slot->key;
 	return slot;
 }
 
