@@ -70,8 +70,9 @@ create_context(bool pinned)
 		return NULL;
 	/* HTTP has its own means to detect truncation. */
 	openssl.SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+	/* A store can have hundreds of idle connections, each of which would keep two buffers. */
 	openssl.SSL_CTX_ctrl(context, SSL_CTRL_MODE,
-	    SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER, NULL);
+	    SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS, NULL);
 	openssl.SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, pinned ? TLS1_3_VERSION : TLS1_2_VERSION, NULL);
 	if (!pinned)
 		return context;

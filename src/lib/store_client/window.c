@@ -15,6 +15,8 @@
 #include "lib/handle/handle.h"
 
 #define PROGRESS_MS 1000
+/* While a piece arrives, threads verify two others. A consumer that stalls leaves some spare memory to other calls. */
+#define READ_BYTES_MAX (3 * MANIFEST_PIECE_MAX)
 #define CHECK_MARK '?' /* follows the checksum in the key of a check, so that no download is taken for it */
 #define KEY_SIZE (STORE_DIGEST_SIZE + 1)
 
@@ -67,7 +69,8 @@ create_slot(struct store_window *window, int number, const char *sha256, size_t 
 {
 	struct slot *slot = xmalloc(sizeof *slot);
 
-	*slot = (struct slot){ .use.on_end = on_request_end, .window = window, .number = number, .size = (uint32_t)size };
+	*slot =
+	    (struct slot){ .use.on_end = on_request_end, .window = window, .number = number, .size = (uint32_t)size };
 	snprintf(slot->key, sizeof slot->key, "%s", sha256);
 	slot->read.key = slot->key;
 	return slot;
@@ -146,6 +149,20 @@ adopt_outcome(struct store_window *window, const struct piece_request *request)
 
 /* ---- checks and downloads ---- */
 
+/* Returns whether a read fits beside those before it. */
+static bool
+has_room_for(const struct store_window *window, const struct slot *wanting)
+{
+	size_t bytes = wanting->size;
+
+	for (const struct early_read *read = window->reads.reads; read != &wanting->read; read = read->next) {
+		const struct piece_request *request = ((const struct slot *)read)->use.request;
+
+		bytes += request ? request->size : 0;
+	}
+	return bytes <= READ_BYTES_MAX;
+}
+
 static void
 start_read(void *context, struct early_read *read)
 {
@@ -170,7 +187,8 @@ start_read(void *context, struct early_read *read)
 
 	if (is_only_read || !may_overlap(window) || !(knows_instances(client) || source.download))
 		return;
-	if (piece_request_start(&slot->use, client, action, slot->key, NULL, slot->size, &source))
+	if (has_room_for(window, slot) &&
+	    piece_request_start(&slot->use, client, action, slot->key, NULL, slot->size, &source))
 		read->state = READ_RUNNING;
 }
 

@@ -182,12 +182,12 @@ class Bucket(Case):
         self.assert_copy(copy)
 
     def test_standard_input(self):
-        data = self.random.randbytes(3 * (8 << 20) + 1)
+        data = self.random.randbytes(5 * (8 << 20))
         self.pieces = [hashlib.sha256(data[at : at + (8 << 20)]).hexdigest() for at in range(0, len(data), 8 << 20)]
         self.client.write("in", data)
-        self.gates = {("PUT", CONTENTS): Gate(2), ("GET", CONTENTS): Gate(2)}
+        self.gates = {("PUT", CONTENTS): Gate(2), ("GET", CONTENTS): Gate(3)}
         self.client.zkq("run", "--stdin=in", "--", "cmp", "-", self.client.path("in"))
-        self.assertGreaterEqual(min(gate.most for gate in self.gates.values()), 2)
+        self.assertEqual([gate.most for gate in self.gates.values()], [2, 3])
 
     def test_worker_uploads_what_it_has_kept(self):
         self.make_tree(links=0)
