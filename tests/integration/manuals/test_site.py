@@ -114,11 +114,11 @@ class Site(unittest.TestCase):
         self.assertIn('see the <a href="index.html">README</a>', read_article(self.site, "contents"))
 
     def check_news(self):
-        """The release notes have every word of NEWS, in which no character is markup."""
+        """The release notes have every word of NEWS, in which only the bars of a table are markup."""
         news = pathlib.Path(SOURCE, "NEWS").read_text("utf-8").partition("\n\n")[2]
-        expected = re.sub(r'(?m)^-+$|^ *[*-] |"', "", news)
+        expected = re.sub(r'(?m)^[-| ]+$|^ *[*-] |["|]', "", news)
         shown = read_article(self.site, "news").partition("</h1>")[2]
-        self.assertEqual(strip_tags(shown).replace('"', "").split(), expected.split())
+        self.assertEqual(re.sub(r'["|]', "", strip_tags(shown)).split(), expected.split())
         self.assertIn('<h3 id="1.1.0-security">', shown)
 
     def check_titles(self):
