@@ -745,7 +745,7 @@ class Questions(unittest.TestCase):
     @recipe("Which ports must be open?")
     def test_ports(self, site):
         for daemon in "zkq-store", "zkq-web", "zkq-worker":
-            usage = site.desk.output(shlex.join(site.program(daemon)) + " --help-all")
+            usage = site.desk.bash(shlex.join(site.program(daemon)) + " --help-all")[1]
             port = re.search(r"(?s)--http-address=.*?\b(\d{4})\b", usage)[1]
             self.assertIn("| %s |" % port, site.displays[0][0], daemon)
         site.workers("node07")
