@@ -249,10 +249,53 @@ START_TEST(only_optional_sources_may_have_failed)
 }
 END_TEST
 
+static int data_reads;
+
+static void
+count_data_reads(const struct zk_request *request)
+{
+	data_reads += request->kind == REQ_GET && request->node.kind == NODE_JOB_DATA;
+}
+
+static void
+check_found(const struct test_job *job, const char *expected, int reads)
+{
+	data_reads = 0;
+	check_contains(find(job->name, FROM_PARTS), expected);
+	ck_assert_int_eq(data_reads, reads);
+}
+
+START_TEST(a_job_is_read_again_only_if_it_has_changed_or_others_came_between)
+{
+	struct test_job jobs[9];
+
+	for (int i = 0; i < 9; i++) {
+		jobs[i] = submit_job(NULL, "'tasks':[" PARTS "]");
+		end_members(&jobs[i], "1-3", STATE_DONE, 10 * i);
+	}
+	on_send = count_data_reads;
+	for (int reads = 1; reads >= 0; reads--)
+		for (int i = 0; i < 8; i++)
+			check_found(&jobs[i], arena_printf(&arena, "3 with %d bytes", 30 * i + 6), reads);
+	check_found(&jobs[8], "3 with 246 bytes", 1);
+	check_found(&jobs[0], "3 with 6 bytes", 1);
+
+	const char *path = path_of(node_job(NODE_JOB_DATA, "default", jobs[0].id.token));
+	const struct znode *data = tree_find(ensemble_tree(ensemble), path);
+
+	ck_assert_int_eq(do_op(OP_SET, path, arena_copy(&arena, data->blob->data, data->blob->len), 0), RC_OK);
+	check_found(&jobs[0], "3 with 6 bytes", 1);
+	check_found(&jobs[0], "3 with 6 bytes", 0);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+	check_found(&jobs[0], NO_JOB_MESSAGE, 1);
+	on_send = NULL;
+}
+END_TEST
+
 int
 main(void)
 {
 	return RUN_TESTS("receive", mistakes_in_a_graph_are_refused, sources_are_checked_at_submission,
 	    a_merge_of_thousands_keeps_and_finds_all_results, a_retry_never_receives_a_stale_result,
-	    only_optional_sources_may_have_failed);
+	    only_optional_sources_may_have_failed, a_job_is_read_again_only_if_it_has_changed_or_others_came_between);
 }

@@ -124,6 +124,10 @@ struct zkq {
 	void (*free_summaries)(struct zkq *handle); /* NULL until there are any */
 	bool reading_results;                       /* a search for failures is reading new results */
 
+	/* reader/job_cache.c: */
+	struct job_cache *jobs;
+	void (*free_jobs)(struct zkq *handle); /* NULL until there is a cache */
+
 	/* diagnosis/overview.c: */
 	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
 	struct json_t *findings;

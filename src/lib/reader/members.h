@@ -32,6 +32,7 @@ struct job_info {
 	char name[ID_MAX + 1]; /* the id as text; "" = no job */
 	int size;
 	struct rec_job_data data;
+	int64_t data_zxid;             /* of a live job: the last change of data */
 	const struct rec_job *summary; /* from its result; NULL while it is live */
 	bool from_history;             /* that result is a record of the history */
 	struct arena arena;
