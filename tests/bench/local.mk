@@ -15,6 +15,7 @@ EXTRA_DIST += \
 	%D%/compare.py \
 	%D%/distance.py \
 	%D%/executor.py \
+	%D%/growth.py \
 	%D%/history.py \
 	%D%/large.py \
 	%D%/parts.py \

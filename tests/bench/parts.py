@@ -15,6 +15,7 @@ import threading
 import time
 
 import arrays
+import growth
 import history
 import large
 import realwork
@@ -403,6 +404,7 @@ PARTS = {
     "wide": wide.wide,
     "realwork": realwork.realwork,
     "history": history.history,
+    "growth": growth.growth,
     "array": arrays.array,
     "million": arrays.million,
     "console": timings.console,
