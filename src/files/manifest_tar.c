@@ -37,7 +37,7 @@
 	X(filter_bytes) X(read_append_filter) X(read_data) X(read_free) X(read_header_position) X(read_new) \
 	X(read_next_header) X(read_open_memory) X(read_support_format_tar) X(write_add_filter_gzip) X(write_close) \
 	X(write_data) X(write_free) X(write_header) X(write_new) X(write_open) X(write_set_bytes_per_block) \
-	X(write_set_format_pax) X(write_set_options)
+	X(write_set_bytes_in_last_block) X(write_set_format_pax) X(write_set_options)
 /* clang-format on */
 
 #define DECLARE(name) __typeof__(archive_##name) *name;
@@ -316,7 +316,9 @@ write_archive(struct manifest *manifest, const struct extent_source *source, boo
 	writing.archive = xcheck(libarchive.write_new());
 	libarchive.write_set_format_pax(writing.archive);
 	libarchive.write_set_options(writing.archive, "pax:hdrcharset=BINARY"); /* names are bytes in every locale */
-	libarchive.write_set_bytes_per_block(writing.archive, 0);
+	/* Without blocks, each small file would reach on_data in six pieces. The last block is not padded. */
+	libarchive.write_set_bytes_per_block(writing.archive, 64 << 10);
+	libarchive.write_set_bytes_in_last_block(writing.archive, 1);
 	if (compress) {
 		libarchive.write_add_filter_gzip(writing.archive);
 		libarchive.write_set_options(writing.archive, "gzip:!timestamp,gzip:compression-level=9");
