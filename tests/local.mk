@@ -26,6 +26,7 @@ EXTRA_DIST += \
 	%D%/README \
 	%D%/environments/airflow.txt \
 	%D%/environments/dask.txt \
+	%D%/environments/hbase/pom.xml \
 	%D%/environments/install \
 	%D%/environments/libraries.txt \
 	%D%/environments/snakemake-8.txt \

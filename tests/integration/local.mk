@@ -102,6 +102,8 @@ EXTRA_DIST += \
 	%D%/harness/daemonhttp.py \
 	%D%/harness/democlusters.py \
 	%D%/harness/diskimage.py \
+	%D%/harness/hbase.py \
+	%D%/harness/HBaseClient.java \
 	%D%/harness/heartbeats.py \
 	%D%/harness/hide_files.c \
 	%D%/harness/historyfiles.py \
@@ -174,7 +176,11 @@ EXTRA_DIST += \
 	%D%/library/test_methods.py \
 	%D%/library/test_views.py \
 	%D%/manuals/__init__.py \
+	%D%/manuals/regionservers.py \
 	%D%/manuals/test_cookbook.py \
+	%D%/manuals/test_ensemble.py \
+	%D%/manuals/test_hbase.py \
+	%D%/manuals/test_restart_script.py \
 	%D%/manuals/test_samples.py \
 	%D%/manuals/test_site.py \
 	%D%/manuals/test_tutorial.py \
@@ -245,8 +251,9 @@ EXTRA_DIST += \
 	%D%/store/test_prune.py \
 	%D%/store/test_receive.py \
 	%D%/store/test_return.py \
-	%D%/store/test_spill.py %D%/store/test_window.py \
 	%D%/store/test_server.py \
+	%D%/store/test_spill.py \
+	%D%/store/test_window.py \
 	%D%/store/test_worker.py \
 	%D%/stored/__init__.py \
 	%D%/stored/fixtures \
