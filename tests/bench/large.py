@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import os
+import resource
 import signal
 import statistics
 import subprocess
@@ -182,7 +183,7 @@ def schedules(table, quick):
         for queue in queues:
             assert arena.zkq("queue", "create", queue).returncode == 0
         arena.worker("w1", 8, queues=",".join(queues))
-        begun = time.monotonic()
+        begun, used = time.monotonic(), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
         with concurrent.futures.ThreadPoolExecutor(len(queues)) as pool:
             files = [
                 arena.zkq(
@@ -192,7 +193,7 @@ def schedules(table, quick):
             ]
             for done in pool.map(lambda text: arena.zkq("cron", "apply", "-q", "-", text=text, seconds=600), files):
                 assert done.returncode == 0, done.stderr
-        imported = time.monotonic() - begun
+        imported, used = time.monotonic() - begun, sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - used
         due = (time.time() // every_s + 1) * every_s
         arena.wait(lambda: time.time() > due + 0.3, 2 * every_s, "an instant")
         arena.ensemble.halt()
@@ -215,6 +216,7 @@ def schedules(table, quick):
         told = arena.audit()["servers"][0]["schedules"]  # valid: no instant twice, none early
     table.part("schedules: %s in ten queues, three servers that restart" % format(count, ",d"))
     table.add("zkq cron import and apply, ten at once", imported, "s")
+    table.add("  CPU time of these commands", used, "s")
     table.add("the servers are back, and all is settled after", settled, "s")
     for words, seconds in looks.items():
         table.add("zkq " + words, seconds, "s")
