@@ -6,6 +6,8 @@ import re
 import unittest
 import urllib.request
 
+from kazoo.security import make_digest_acl
+
 from harness import historyfiles
 from harness.httpclient import serve
 
@@ -87,6 +89,20 @@ class Pages(unittest.TestCase):
                 self.assertEqual(web("GET", "/v1/tasks?queue=nope&scope=" + scope, status=404).code, "NoQueue")
                 self.assertEqual(web("GET", "/v1/tasks?cursor=zz.0.a&scope=" + scope)["items"], [])
             web("POST", "/v1/task.list", {"after_id": "", "summary": True}, status=400)
+
+    def test_unreadable_and_removed_queues_are_omitted(self):
+        with serve(workers=0) as (cluster, web):
+            ids = {}
+            for queue in "a", "b", "c":
+                cluster.zkq("queue", "create", queue)
+                ids[queue] = cluster.submit_many([NOOP] * 3, "--queue=" + queue)
+                cluster.zkq("cancel", ids[queue][0])
+            self.assertEqual(cluster.zkq("queue", "remove", "--force", "--yes", "b").returncode, 0)
+            cluster.leader().terminate()
+            cluster.client.set_acls(cluster.root + "/queues/a/tasks", [make_digest_acl("other", "key", all=True)])
+            self.assertEqual([item["id"] for item in read_pages(web, "scope=all&limit=1")], ids["c"])
+            web("GET", "/v1/tasks?scope=all&queue=a", status=403)
+            web("GET", "/v1/tasks?scope=all&queue=b", status=404)
 
     def test_live_tasks_in_many_segments(self):
         """The members take their state from an entry in an earlier segment, and the rare tasks are far apart."""
