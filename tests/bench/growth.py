@@ -386,7 +386,8 @@ SCENARIOS = {
 
 def run_scenario(table, name, quick):
     function, size, unit, *dispatcher_options = SCENARIOS[name]
-    size = max(size // 5, min(size, 4)) if quick else size
+    # The options of a dispatcher are chosen for the full size.
+    size = max(size // 5, min(size, 4)) if quick and not dispatcher_options else size
     costs = {}
     for count in size, FACTOR * size:
         with stories.Cluster(own_server=True) as cluster:
