@@ -19,7 +19,7 @@ check_references(const char *text)
 {
 	for (const char *at = text; (at = strchr(at, '$')); at++)
 		if (isalpha((unsigned char)at[1]) || at[1] == '_' || at[1] == '{')
-			return "variables are not expanded; to keep the $, enclose the value in single quotes";
+			return "variables are not expanded; write their values, or use single quotes for a literal $";
 	return NULL;
 }
 
@@ -52,15 +52,15 @@ unquote(char *value)
 	const char *closing = strchr(opening + 1, quote);
 
 	if (!closing)
-		return "the closing quote is missing; write the whole value on one line in single quotes, or use --env";
+		return "the closing quote is missing; write the whole value on one line in single quotes";
 
 	const size_t len = (size_t)(closing - opening) - 1;
 
 	if (quote == '"' && memchr(opening + 1, '\\', len))
 		return "escapes are not supported; to keep the backslash, enclose the value in single quotes";
 	if (closing[1 + strspn(closing + 1, BLANK)])
-		return "text follows the closing quote; move a comment to its own line, enclose the whole value in "
-		       "single quotes, or use --env";
+		return "text follows the closing quote; move a comment to its own line, or enclose the whole value in "
+		       "single quotes";
 
 	memmove(value, opening + 1, len);
 	value[len] = '\0';
@@ -81,7 +81,8 @@ parse_line(struct line_input *input)
 	char *equals = strchr(input->text, '=');
 
 	if (!env_is_variable(input->text) || !equals)
-		return line_input_reject(input, "not of the form NAME=VALUE");
+		return line_input_reject(input, "not of the form NAME=VALUE%s",
+		    strncmp(input->text, "export ", strlen("export ")) == 0 ? "; remove the word export" : "");
 
 	const char *problem = utf8_ok(input->text, input->len) ? unquote(equals + 1) : "not UTF-8";
 	if (problem)

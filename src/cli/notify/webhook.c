@@ -18,9 +18,9 @@
 #include "cli/common/cli.h"
 #include "cli/notify/sender.h"
 
-#define REPLY_READ_BYTES 65536 /* some services quote the whole message in their error */
-#define REPLY_SHOWN_BYTES 500  /* enough for the error of a chat service, but not for a whole web page */
-#define SECRET_BYTES_MIN 8     /* shorter parts of a URL are words such as "hooks" */
+#define REPLY_MASKED_BYTES 65536 /* holds any part of the URL that begins within the shown bytes */
+#define REPLY_SHOWN_BYTES 500    /* enough for the error of a chat service, but not for a whole web page */
+#define SECRET_BYTES_MIN 8       /* shorter parts of a URL are words such as "hooks" */
 #define REQUESTS_MAX 3
 #define WAIT_MAX_S 180 /* leaves time for the last request within NOTIFY_TIME_LIMIT_MS, the limit of the task */
 #define HTTP_GONE 410
@@ -29,7 +29,7 @@ struct reply {
 	int status;
 	int64_t retry_after_s; /* at least 1, or 0 without a valid Retry-After */
 	bool reports_error;    /* in its body */
-	char text[REPLY_READ_BYTES + 1];
+	char text[REPLY_MASKED_BYTES + 1];
 };
 
 /* Returns the seconds that a value of Retry-After asks for, but at least 1. Returns 0 if the value is invalid. */
@@ -109,9 +109,15 @@ mask_url(char *text, const char *url)
 static void
 read_body(FILE *body, const char *url, struct reply *reply)
 {
-	const size_t len = fread(reply->text, 1, REPLY_READ_BYTES, body);
+	char *whole = NULL;
+	const ssize_t whole_len = getdelim(&whole, &(size_t){ 0 }, '\0', body);
 
-	reply->reports_error = reports_error(reply->text, len);
+	/* Some services quote the whole message before they report their error. */
+	reply->reports_error = whole_len > 0 && reports_error(whole, (size_t)whole_len);
+	free(whole);
+	rewind(body);
+	const size_t len = fread(reply->text, 1, REPLY_MASKED_BYTES, body);
+
 	for (size_t i = 0; i < len; i++)
 		if ((unsigned char)reply->text[i] < ' ')
 			reply->text[i] = ' ';

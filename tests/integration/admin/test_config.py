@@ -212,6 +212,7 @@ class Variables(unittest.TestCase):
                 (most + b"A=1\n", ", line 257: the file can have at most 256 variables"),
                 (b"ZKQ_ID=1\n", ", line 1: ZKQ_ID: a name must not begin with ZKQ_"),
                 (b"#\nPATH=/hunter2:$PATH\n", ", line 2: PATH: variables are not expanded"),
+                (b"export A=hunter2\n", ", line 1: not of the form NAME=VALUE; remove the word export"),
                 (b'A="hunter2\n', ", line 1: A: the closing quote is missing"),
                 ("A=hunter2\n".encode("utf-16"), ", line 1: "),
                 (b"#\n" * (2**19 + 1), ", line 524289: the input is too large"),

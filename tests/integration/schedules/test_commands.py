@@ -100,6 +100,7 @@ class Cron(unittest.TestCase):
             # An error that every schedule would have is reported once.
             done = zkq("pause", "--all", "-q", "--reason=" + "x" * 257, code=64)
             self.assertEqual(len(done.stderr.splitlines()), 2, done.stderr)
+            self.assertIn("correct the command", done.stderr)
             for words in ["--all"], ["--all", "--reason="], [*window, "a"], [], ["a", "b"]:
                 zkq("pause", *words, code=64)
             zkq("resume", "broken", "--reason=bug", code=64)
