@@ -345,14 +345,15 @@ def test_calls_see_what_the_initializer_has_set(script):
 
 
 def test_shared_data_is_uploaded_once_and_may_change(client, monkeypatch):
-    call, sizes = client._call, []
+    transport, sizes = client._get_transport(), []
+    start = transport.start
 
-    async def record(method, request):
+    def record(method, request):
         assert "data_base64" not in request and not any("files_base64" in task for task in request.get("tasks", []))
         sizes.append(len(request.get("data", "")))
-        return await call(method, request)
+        return start(method, request)
 
-    monkeypatch.setattr(client, "_call", record)
+    monkeypatch.setattr(transport, "start", record)
     data, words = bytearray(os.urandom(MIB)), [os.urandom(50).hex() for _ in range(10_000)]
     with zkq.Executor(2, client=client) as executor:
         futures = []
