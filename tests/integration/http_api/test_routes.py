@@ -273,7 +273,8 @@ class Tasks(unittest.TestCase):
             with open(*glob.glob(cluster.folder + "/*/logs/%s/1.files" % task["id"]), "r+b") as file:
                 file.seek(1000)
                 file.write(b"damaged")
-            self.assertFalse(web("GET", path + "/files").complete)
+            # The damage is found before the first block of the archive is complete.
+            self.assertEqual(web("GET", path + "/files", status=502)["error"]["code"], "OutputIncomplete")
             stdout = find_stored(size)
             for wrong_size in size + 1, size // 2:
                 os.truncate(stdout, wrong_size)

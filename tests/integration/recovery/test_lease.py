@@ -276,7 +276,7 @@ class Lease(unittest.TestCase):
             clone = cluster.worker("w1", extra=options)
             (problem,) = cluster.wait(find_duplicates, 60, "the doctor reports the second worker")
             self.assertEqual(problem["object"], "Two workers have the name w1")
-            self.assertIn("waits on host %s (pid " % os.uname().nodename, problem["value"])
+            self.assertRegex(problem["value"], r"waits on host %s(:\d+)? \(pid " % re.escape(os.uname().nodename))
 
             for done in (
                 run_everywhere(),

@@ -145,6 +145,9 @@ class Bucket(Case):
         with tarfile.open(fileobj=io.BytesIO(body)) as archive:
             files = [archive.extractfile(entry).read() for entry in archive if entry.isfile()]
         self.assertEqual([hashlib.sha256(data).hexdigest() for data in files], self.pieces)
+        # A piece that is lost after the response has begun must not leave an archive that looks whole.
+        self.bucket.delete(next(name for name in self.bucket.objects if name.endswith(self.pieces[10])))
+        self.assertFalse(web("GET", "/v1/tasks/%s/files" % task).complete)
 
     def test_unchanged_files_are_returned_without_an_upload(self):
         self.make_tree(links=0)
