@@ -6,12 +6,15 @@ import glob
 import hashlib
 import io
 import os
+import pathlib
 import random
 import shutil
+import signal
 import subprocess
 import sys
 import tarfile
 import threading
+import time
 import unittest
 
 from harness import imitatedbucket, manpages, proxy, storeclient, stories, zkserver
@@ -25,6 +28,8 @@ REQUESTS_MIN = REQUESTS_MAX - 1
 DEPTH = 16
 PIECE = 512 << 10  # the smallest file that is a piece of its own
 TIMEOUT_S = 60
+QUERY_MAX = 128  # PIECE_QUERY_MAX
+RECHECK_S = 2  # STORE_RECHECK_MS
 TEXT, CONTENTS = "text", "contents"
 
 
@@ -188,9 +193,20 @@ class Bucket(Case):
         data = self.random.randbytes(5 * (8 << 20))
         self.pieces = [hashlib.sha256(data[at : at + (8 << 20)]).hexdigest() for at in range(0, len(data), 8 << 20)]
         self.client.write("in", data)
-        self.gates = {("PUT", CONTENTS): Gate(2), ("GET", CONTENTS): Gate(3)}
-        self.client.zkq("run", "--stdin=in", "--", "cmp", "-", self.client.path("in"))
-        self.assertEqual([gate.most for gate in self.gates.values()], [2, 3])
+        uploads, downloads = Gate(2), Gate(3)
+        self.gates = {("PUT", CONTENTS): uploads}
+        task = self.client.submit("--hold", "--stdin=in", "--", "cmp", "-", self.client.path("in"))
+        self.gates = {("GET", CONTENTS): downloads}
+        self.client.zkq("release", task)
+        self.client.zkq("wait", task)
+        self.assertEqual([uploads.most, downloads.most], [2, 3])
+
+        self.client.zkq("cron", "set", "copy", "--at=0 0 1 1 *", "--stdin=in", "--", "cat")
+        self.gates = {("GET", CONTENTS): Gate(2)}
+        url = self.cluster.gateway(self.cluster.ensemble.connect_string)
+        self.client.zkq("cron", "export", "exported/schedules.yaml", env={"ZKQ_URL": url})
+        files = [path for path in pathlib.Path(self.client.path("exported")).rglob("*") if path.is_file()]
+        self.assertTrue(max(files, key=lambda path: path.stat().st_size).read_bytes() == data)
 
     def test_worker_uploads_what_it_has_kept(self):
         self.make_tree(links=0)
@@ -211,6 +227,59 @@ class Bucket(Case):
         self.bucket.requests.clear()
         self.client.zkq("submit", "--wait", "--array=1-4", "--receive", task, "--", *self.compare_command("copy"))
         self.assertEqual(self.count_requests("GET"), dict.fromkeys(self.pieces, 1))
+
+    def test_queues_share_no_downloads(self):
+        """Otherwise a forged task could get a piece of another queue by its name."""
+        self.client.zkq("queue", "create", "other")
+        self.cluster.worker("both", 2, queues="default,other")
+        self.make_tree(links=0)
+        options = "--hold", "--where=worker==both", "--send=tree", "--", *self.compare_command("tree")
+        tasks = [self.client.submit("-Q", queue, *options) for queue in ("default", "other")]
+        self.bucket.requests.clear()
+        self.gates = {("GET", CONTENTS): Gate(REQUESTS_MAX + 1)}
+        self.client.zkq("release", *tasks)
+        self.client.zkq("wait", *tasks)
+        self.assertEqual(self.count_requests("GET"), dict.fromkeys(self.pieces, 2))
+
+    def test_slow_return_confirms_all_of_its_pieces(self):
+        """The piece that is lost meanwhile is beyond those of the first query."""
+        self.make_tree(files=QUERY_MAX + 4, links=0)
+        lost, deleted = self.pieces[QUERY_MAX + 1], threading.Event()
+
+        def list_lost():
+            return [name for name in list(self.bucket.objects) if name.endswith(lost)]
+
+        def on_contents(method, number):
+            if method == "PUT" and number == len(self.pieces) - 1 and not deleted.is_set():
+                until = time.monotonic() + RECHECK_S
+                zkserver.wait_until(lambda: list_lost() and time.monotonic() > until, TIMEOUT_S, "the piece is old")
+                self.bucket.delete(*list_lost())
+                deleted.set()
+
+        self.on_contents = on_contents
+        task = self.return_tree()
+        self.assertEqual((deleted.is_set(), len(list_lost())), (True, 1))
+        self.client.zkq("get", task)
+        self.assert_copy("copy")
+
+    def test_interrupted_upload_submits_nothing(self):
+        for files in 4, 20:  # the command waits for its last pieces, or for room in the window
+            self.make_tree(files, links=0)
+            held, released = threading.Event(), threading.Event()
+
+            def on_contents(method, number):
+                if method == "PUT" and number > 0:
+                    held.set()
+                    released.wait(TIMEOUT_S)
+
+            self.on_contents = on_contents
+            command = self.client.command() + ["submit", "--hold", "--send=tree", "true"]
+            with subprocess.Popen(command, cwd=self.client.directory, env=self.cluster.environment) as process:
+                self.assertTrue(held.wait(TIMEOUT_S))
+                process.send_signal(signal.SIGINT)
+                self.assertNotEqual(process.wait(TIMEOUT_S), 0)
+            released.set()
+            self.assertEqual(self.cluster.live(), [])
 
     def test_one_request_at_a_time_after_status_429(self):
         store = storeclient.Client(self.cluster, self.store)
