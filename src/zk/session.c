@@ -8,6 +8,8 @@
 
 #include <arpa/inet.h>
 #include <assert.h>
+#include <dirent.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -374,6 +376,33 @@ watch_kind_of(int type, enum watch_kind *kind)
 	return true;
 }
 
+/*
+ * Keeps the authenticated connection from the programs that this process executes. The library neither sets FD_CLOEXEC
+ * nor exposes its socket, so this marks every socket that is connected to the same server.
+ */
+static void
+close_connection_on_exec(zhandle_t *handle)
+{
+	struct sockaddr_storage server;
+	socklen_t server_len = sizeof server;
+
+	if (!zookeeper_get_connected_host(handle, (struct sockaddr *)&server, &server_len))
+		return;
+	DIR *descriptors = opendir("/proc/self/fd");
+	if (!descriptors)
+		return;
+	for (const struct dirent *entry; (entry = readdir(descriptors));) {
+		const int fd = entry->d_name[0] == '.' ? -1 : atoi(entry->d_name);
+		struct sockaddr_storage peer;
+		socklen_t peer_len = sizeof peer;
+
+		if (getpeername(fd, (struct sockaddr *)&peer, &peer_len) == 0 && peer_len == server_len &&
+		    memcmp(&peer, &server, server_len) == 0)
+			fcntl(fd, F_SETFD, FD_CLOEXEC);
+	}
+	closedir(descriptors);
+}
+
 /* The handle's only watcher callback, which receives both watch events and session events. */
 static void
 on_event(zhandle_t *handle, int type, int state, const char *path, void *context)
@@ -387,7 +416,10 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 		 * reconnect fails. Clear the recorded cause.
 		 */
 		atomic_store(&connect_failure, FAILURE_NONE);
-		atomic_fetch_add(&session->connects, state == ZOO_CONNECTED_STATE);
+		if (state == ZOO_CONNECTED_STATE) {
+			close_connection_on_exec(handle);
+			atomic_fetch_add(&session->connects, 1);
+		}
 		post_state(session, handle, state);
 		return;
 	}

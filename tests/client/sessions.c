@@ -3,11 +3,13 @@
  * Tests src/zk on a real server. Every request is answered exactly once, whatever happens to the session, and session
  * events are reported in order. Exits with 77 (skip) if ZooKeeper is missing.
  */
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -371,6 +373,43 @@ server_comes_back(void)
 	client_free(client);
 }
 
+/* Returns the number of sockets that an executed program inherits. */
+static int
+count_inherited_sockets(void)
+{
+	FILE *program = popen("ls -l /proc/self/fd | grep -c socket:", "r");
+	int count;
+
+	CHECK(program && fscanf(program, "%d", &count) == 1);
+	pclose(program);
+	return count;
+}
+
+/* An executed program inherits the sockets of the application, but neither the first connection nor a later one. */
+static void
+connections_are_not_inherited(void)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	const int listener = socket(AF_INET, SOCK_STREAM, 0), own = socket(AF_INET, SOCK_STREAM, 0);
+
+	CHECK(bind(listener, (struct sockaddr *)&address, sizeof address) == 0 && listen(listener, 1) == 0);
+	CHECK(getsockname(listener, (struct sockaddr *)&address, &(socklen_t){ sizeof address }) == 0);
+	CHECK(connect(own, (struct sockaddr *)&address, sizeof address) == 0);
+	const int before = count_inherited_sockets();
+	struct client *client = client_new(server_hosts(server), NULL);
+
+	UNTIL(client, zk_connected(client->zk));
+	CHECK(before >= 2 && count_inherited_sockets() == before);
+	server_kill(server);
+	UNTIL(client, !zk_connected(client->zk));
+	server_restart(server);
+	UNTIL(client, zk_connected(client->zk));
+	CHECK(count_inherited_sockets() == before);
+	client_free(client);
+	close(own);
+	close(listener);
+}
+
 /* The client is kept away until another one sees that its session is over. */
 static void
 session_expires(void)
@@ -599,6 +638,7 @@ static const struct {
 	{ "closing deletes ephemerals", closing_deletes_ephemerals },
 	{ "link", link_story },
 	{ "server comes back", server_comes_back },
+	{ "connections are not inherited", connections_are_not_inherited },
 	{ "session expires", session_expires },
 	{ "credentials", credentials },
 	{ "names of servers", names_of_servers },
