@@ -494,9 +494,9 @@ web_run(const char *program, int fd, int listener)
 
 	web_confine();
 #ifndef SANDBOX_DISABLED
-	if (!self_drop_privileges("nobody", false))
-		log_info("HTTP process: running as root, because it cannot become the user nobody: %s",
-		    strerror(errno));
+	const char *why_root = self_drop_privileges("nobody", false);
+	if (why_root)
+		log_info("HTTP process: running as root, because it cannot become the user nobody: %s", why_root);
 #endif
 	if (server.base)
 		conf.channel = channel_new(server.base, fd, &callbacks, &server);

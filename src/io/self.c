@@ -57,33 +57,32 @@ self_set_undumpable(void)
 
 #define NO_GROUP 65534 /* "nogroup" or "nobody", which by convention owns no files */
 
-static bool
+/* Returns NULL, or the reason for the failure. */
+static const char *
 switch_user(const char *user, bool with_groups)
 {
 	errno = 0;
 	const struct passwd *account = getpwnam(user);
 
-	if (!account && !errno)
-		errno = ENOENT;
 	if (!account)
-		return false;
+		return errno && errno != ENOENT ? strerror(errno) : "no such user; create it with useradd -r";
 	const gid_t gid = with_groups ? account->pw_gid : NO_GROUP;
 
 	/* Change the user id last, because changing the groups requires root. */
-	return (with_groups ? initgroups(user, gid) : setgroups(0, NULL)) == 0 && setresgid(gid, gid, gid) == 0 &&
-	    setresuid(account->pw_uid, account->pw_uid, account->pw_uid) == 0;
+	if ((with_groups ? initgroups(user, gid) : setgroups(0, NULL)) != 0 || setresgid(gid, gid, gid) != 0 ||
+	    setresuid(account->pw_uid, account->pw_uid, account->pw_uid) != 0)
+		return strerror(errno);
+	return NULL;
 }
 
-bool
+const char *
 self_drop_privileges(const char *user, bool with_groups)
 {
-	bool done = geteuid() != 0 || switch_user(user, with_groups);
-	int error = errno;
+	const char *why = geteuid() == 0 ? switch_user(user, with_groups) : NULL;
 
 	prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
 	self_set_undumpable();
-	errno = error;
-	return done;
+	return why;
 }
 
 void

@@ -20,9 +20,9 @@ void self_set_undumpable(void);
 /*
  * Drops privileges: does self_set_undumpable(), sets no_new_privs, and if running as root switches permanently to user.
  * Without with_groups, the process gets none of the user's groups, not even the primary one, because they can read its
- * access key. Returns false with errno if the process remains root; ENOENT means that the user does not exist.
+ * access key. Returns NULL, or a static text that says why the process remains root.
  */
-bool self_drop_privileges(const char *user, bool with_groups);
+const char *self_drop_privileges(const char *user, bool with_groups);
 /*
  * Sets the process name shown by ps(1) and top(1), at most 15 characters. A process started through self_program()
  * would otherwise be called "exe".

@@ -155,7 +155,7 @@ is_denied(const char *user, const char *directory)
 	pid_t pid = fork();
 
 	if (pid == 0)
-		_exit(self_drop_privileges(user, true) && chdir(directory) != 0 && errno == EACCES);
+		_exit(self_drop_privileges(user, true) == NULL && chdir(directory) != 0 && errno == EACCES);
 	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) && WEXITSTATUS(status) == 1;
 }
 

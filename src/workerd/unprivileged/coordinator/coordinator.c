@@ -1248,12 +1248,12 @@ coordinator_run(int fd)
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
-	if (!self_drop_privileges(WORKER_USER, true))
+	const char *why_root = self_drop_privileges(WORKER_USER, true);
+	if (why_root)
 		log_warning(
 		    "worker %s: the coordinator keeps running as root, because it cannot become the user " WORKER_USER
 		    ": %s",
-		    worker_options.name,
-		    errno == ENOENT ? "no such user; create it with useradd -r " WORKER_USER : strerror(errno));
+		    worker_options.name, why_root);
 	snprintf(c->name, sizeof c->name, "%s", worker_options.name);
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
 	c->slots = worker_options.slots;

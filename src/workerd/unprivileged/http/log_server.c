@@ -599,10 +599,11 @@ log_server_run(const char *state_dir, int fd, int listener)
 	server->logs_fd = -1;
 	/* Open the output directory before dropping privileges, because its path may be accessible only to root. */
 	open_logs(server);
-	if (!self_drop_privileges(WORKER_USER, false))
+	const char *why_root = self_drop_privileges(WORKER_USER, false);
+	if (why_root)
 		log_info("HTTP process: keeps running as root, because it cannot switch to the user " WORKER_USER
 			 ": %s",
-		    strerror(errno));
+		    why_root);
 	server->base = loop_new();
 	if (!server->base || !(web.channel = channel_new(server->base, fd, &callbacks, server)) ||
 	    !(server->web = web_new(server->base, listener, &web))) {

@@ -179,9 +179,10 @@ stager_run(int fd)
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0)
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ files.rlim_max, files.rlim_max });
 	tls_load_library(); /* its file may be readable only by root; a request reports any error */
-	if (!self_drop_privileges(WORKER_USER, true))
+	const char *why_root = self_drop_privileges(WORKER_USER, true);
+	if (why_root)
 		log_info("stager: keeps running as root, because it cannot switch to the user " WORKER_USER ": %s",
-		    strerror(errno));
+		    why_root);
 	loop = loop_new();
 	if (loop && loop_readable(loop, fd, on_runner_readable, NULL) == 0)
 		loop_run(loop);
