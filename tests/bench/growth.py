@@ -21,6 +21,7 @@ import year
 from arena import stories
 from harness import historyfiles
 from harness.httpclient import Web
+from harness.zkserver import wait_until
 
 FACTOR = 10
 # The most that the counts may grow if an operation does ten times the work, and if it does the same beside more data.
@@ -30,6 +31,7 @@ LINEAR, CONSTANT = {"requests": 15, "kB": 15}, {"requests": 2, "kB": 2}
 BOUNDED = {"requests": 15, "kB": 45}
 SLACK = {"requests": 100, "kB": 100}  # for what the daemons do meanwhile
 QUIET_S, QUIET_REQUESTS = 0.15, 8
+PATIENCE_S = 300
 NOOP = {"noop": True}
 NEVER = "0 0 29 2 *"
 
@@ -106,12 +108,13 @@ class Site:
 
     def settle(self):
         """Waits until the daemons have finished what an operation has caused. Returns the counts."""
-        counts = self.read_counts()
-        while True:
+        counts, deadline = self.read_counts(), time.monotonic() + PATIENCE_S
+        while time.monotonic() < deadline:
             time.sleep(QUIET_S)
             before, counts = counts, self.read_counts()
             if counts["requests"] - before["requests"] < QUIET_REQUESTS:
                 return counts
+        raise TimeoutError("the daemons keep sending requests")
 
     def measure(self, name, action, growth_max=LINEAR):
         """Returns what action() returns."""
@@ -212,10 +215,12 @@ def history(site, count):
 def displaced(site, count):
     """The tree is too small for the results, so they move to the store."""
 
+    def submit_array():
+        return site.cluster.zkq("submit", "--wait", "--array=1-100", "true").returncode != os.EX_TEMPFAIL
+
     def flood():
         for _ in range(count // 100):
-            while site.cluster.zkq("submit", "--wait", "--array=1-100", "true").returncode == os.EX_TEMPFAIL:
-                time.sleep(QUIET_S)
+            wait_until(submit_array, PATIENCE_S, "the queue has room")
 
     first = site.shell("zkq submit -q --wait echo first")
     site.measure("run arrays of 100", flood)
