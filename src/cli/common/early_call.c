@@ -132,8 +132,10 @@ early_call_take(const char *method, const json_t *request, zkq_json_item_fn *on_
 		return NULL;
 	json_t *reply = json_incref(early->reply);
 
-	EACH_ITEM (item, reply ? early->items : NULL)
-		on_item(context, item);
+	if (reply) {
+		EACH_ITEM (item, early->items)
+			on_item(context, item);
+	}
 	free_call(early);
 	json_decref(taken);
 	return taken = reply;

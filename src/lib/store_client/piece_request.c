@@ -18,7 +18,7 @@
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 
-/* What a running request reserves at least. So the spare memory also limits the connections of a process. */
+/* The least spare memory that a request reserves. It limits the number of connections for small pieces. */
 #define RESERVED_MIN_BYTES (1 << 20)
 #define THREAD_MIN_BYTES (512 << 10) /* a smaller piece is verified in less time than a thread takes to wake */
 

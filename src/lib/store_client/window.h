@@ -22,7 +22,7 @@
  */
 typedef bool piece_source_fn(void *context, int number, const char *sha256, struct piece_source *source);
 
-/* It must not move while it is open. */
+/* The requests of one transfer. They point to this structure, so do not copy or move it while it is open. */
 struct store_window {
 	struct store_client *client;
 	int parts_number; /* for window_announce_parts(); the caller may change it */
@@ -38,7 +38,7 @@ struct store_window {
 		bool is_new;
 		int64_t discovered_ms; /* identifies the list of instances */
 		int instance;          /* the one that works, or -1 if none does */
-	} failover;                    /* what a request has learned, until the client can be changed */
+	} failover;                    /* a change of instance that is not yet applied to the client */
 };
 
 /* Initializes a window for client->call, which must close it before it ends. find_source may be NULL. */
