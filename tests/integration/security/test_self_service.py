@@ -189,6 +189,8 @@ class Service(SelfServiceCase):
                     self.set_entries()
                     self.check_chain(job, chain, state)
 
+            # The leader's first note of a history comes with a write of done, which would replace the one below.
+            cluster.wait(lambda: cluster.record(cluster.root + "/queues/render/cursors"), 30, "the leader has a note")
             historyfiles.remove_results(cluster, queue="render")
             cluster.client.set(cluster.root + "/queues/render/done", b'{"v":1,"removed":[[0,0,"age"]]}')
             self.assertTrue(self.ask("bob", "/v1/tasks/" + chains["s-task"][0])["from_history"])
