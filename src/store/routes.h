@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * routes.h: the HTTP interface of zkq-store; zkq-store(8) lists the requests.
+ * routes.h: the HTTP interface of zkq-store; src/store/README lists the requests.
  */
 #pragma once
 
