@@ -132,6 +132,33 @@ class NewestFiles(unittest.TestCase):
             job = self.client.submit("--wait", "p.yaml")
             self.assertEqual(self.zkq("logs", job + "/second").stdout.split(), files.split(), patterns)
 
+    def test_patterns_with_items_and_variables(self):
+        """The first stage renames d/e/a.log, and also returns a file that has nothing to do with it."""
+        self.client.write("d/e/a.log", "")
+        first = {"items": ["d/e/a.log"], "send": "d", "shell": "mv {} d/e/a.gz; touch d/e/a.txt other"}
+        second = {"after": "first", "send": "d/e/a.log", "shell": "find * -type f | sort"}
+        renamed = "d/e/a.gz d/e/a.txt"
+        for patterns, sent, files in (
+            (["{//}"], "d/e/a.log", renamed),
+            (["{.}.*"], "d/e/a.log", renamed),
+            (["other", "d/e/{/.}.*"], "d/e/a.log", renamed),
+            (["${DIR}"], "d/e/a.log", renamed),
+            (["${STEM}.*"], "d/e/a.log", renamed),
+            (["other", "{.}.gz"], "d/e/a.log", "d/e/a.log"),
+            (["other", "${STEM}.gz"], "d", "d/e/a.gz d/e/a.log"),
+        ):
+            with self.subTest(patterns):
+                stages = {"first": {**first, "return": patterns}, "second": {**second, "send": sent}}
+                self.client.write("p.yaml", json.dumps({"env": {"DIR": "d/e", "STEM": "d/e/a"}, "stages": stages}))
+                job = self.client.submit("--wait", "p.yaml")
+                self.assertEqual(self.zkq("logs", job + "/second").stdout.split(), files.split())
+
+    def test_only_the_date_is_known_to_have_no_slash(self):
+        for pattern, sources in ("${ZKQ_DATE}.csv", []), ("${ZKQ_DATE}.csv${X}", []), ("${X}.csv", ["1"]):
+            stages = {"a": {"command": "true", "return": pattern}, "b": {"after": "a", "command": "true"}}
+            self.client.write("p.yaml", json.dumps({"send": "VERSION", "env": {"X": "x"}, "stages": stages}))
+            self.assertEqual(self.sources("p.yaml"), sources, pattern)
+
     def test_excluded_files_are_not_passed_on(self):
         self.client.write("site/page", "old\n")
         self.client.write("site/public.key", "old\n")

@@ -11,7 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "core/util/alloc.h"
+
+/* The date has no slash, and is so common in patterns that needless sources would slow many arrays. */
+#define DATE_VARIABLE "${zkq:ZKQ_DATE}"
 
 static int
 join_owners(int one, int other)
@@ -88,6 +92,19 @@ may_match(char *pattern, const char *path)
 	return matches;
 }
 
+/* Replaces the variables of a pattern by wildcards, in place. After a value with a slash, any path can follow. */
+static void
+widen_variables(char *pattern)
+{
+	char *variable = strstr(pattern, "${");
+
+	while (variable && has_prefix(variable, DATE_VARIABLE))
+		variable = strstr(variable + 1, "${");
+	if (variable)
+		strcpy(variable, "*");
+	path_generalize_pattern(pattern);
+}
+
 int
 sent_paths_find_owner(const struct sent_paths *sent, const char *pattern)
 {
@@ -96,7 +113,7 @@ sent_paths_find_owner(const struct sent_paths *sent, const char *pattern)
 	const json_t *value;
 	const char *path;
 
-	path_generalize_pattern(general);
+	widen_variables(general);
 	if (strpbrk(general, "*?[\\"))
 		json_object_foreach (sent->tops, path, value)
 			if (owner != OWNER_ANY && may_match(general, path))
@@ -105,17 +122,33 @@ sent_paths_find_owner(const struct sent_paths *sent, const char *pattern)
 	return owner;
 }
 
+/* Returns whether a pattern matches a key of owners. The flags are those of fnmatch(). */
+static bool
+matches_any(const char *pattern, json_t *owners, int flags)
+{
+	const json_t *value;
+	const char *path;
+
+	json_object_foreach (owners, path, value)
+		if (fnmatch(pattern, path, flags) == 0)
+			return true;
+	return false;
+}
+
 bool
 sent_paths_are_exceeded(const struct sent_paths *sent, const char *pattern)
 {
 	char *normal = path_normalize(pattern);
+	const bool has_wildcard = strpbrk(normal, "*?[") != NULL, has_variable = strstr(normal, "${") != NULL;
 	bool is_wider = json_object_get(sent->parents, normal) != NULL;
-	const json_t *value;
-	const char *path;
 
-	if (strpbrk(normal, "*?["))
-		json_object_foreach (sent->tops, path, value)
-			is_wider = is_wider || fnmatch(normal, path, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+	/* The value of a variable can contain slashes, so FNM_PATHNAME does not apply to it. */
+	path_generalize_pattern(normal);
+	if (has_variable)
+		is_wider = is_wider || matches_any(normal, sent->parents, 0);
+	if (has_wildcard)
+		is_wider =
+		    is_wider || matches_any(normal, sent->tops, FNM_LEADING_DIR | (has_variable ? 0 : FNM_PATHNAME));
 	free(normal);
 	return is_wider;
 }

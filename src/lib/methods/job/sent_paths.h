@@ -23,7 +23,7 @@ void sent_paths_add(struct sent_paths *sent, const char *path, int owner);
 void sent_paths_add_common(struct sent_paths *sent, const struct manifest *manifest);
 /* Returns the owner of all the paths that a pattern of the field "return" may match, or OWNER_NONE. */
 int sent_paths_find_owner(const struct sent_paths *sent, const char *pattern);
-/* Returns whether such a pattern covers the whole of a sent path, and also paths that may not be sent. */
+/* Returns whether such a pattern may cover the whole of a sent path, and also paths that may not be sent. */
 bool sent_paths_are_exceeded(const struct sent_paths *sent, const char *pattern);
 /* Frees the memory, and leaves an empty set. */
 void sent_paths_clear(struct sent_paths *sent);

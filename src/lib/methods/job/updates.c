@@ -6,6 +6,7 @@
 
 #include "lib/methods/job/updates.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +36,7 @@ struct step {
 	const char *needs, *needs_any;
 	bool returns_files, is_final;
 	enum reach reach; /* with search.sent */
+	uint64_t wide;    /* bit N is set if pattern N of a member covers a path of search.sent, and others beside it */
 	/* Its relation to the stage whose sources are being searched: */
 	bool is_earlier;
 	bool is_paired;   /* receive_each leads to it, directly or not */
@@ -197,24 +199,33 @@ load_sent(struct search *search, const struct step *step)
 	return error;
 }
 
+static_assert(RETURN_PATTERNS_MAX <= 64, "step.wide has a bit for each pattern");
+
 struct comparison {
 	const struct search *search;
-	enum reach reach;
+	struct step *earlier;
 };
 
+/* Updates the reach and the wide patterns of the earlier stage. */
 static bool
 compare_member(void *context, struct arena *scratch, uint32_t number, const struct task_spec *spec)
 {
-	struct comparison *comparison = context;
+	const struct comparison *comparison = context;
+	const struct sent_paths *sent = &comparison->search->sent;
+	struct step *earlier = comparison->earlier;
 
 	(void)scratch, (void)number;
-	for (const char *const *pattern = spec->returns; *pattern && comparison->reach != REACH_ANY; pattern++) {
-		const int owner = sent_paths_find_owner(&comparison->search->sent, *pattern);
+	for (int i = 0; spec->returns[i]; i++) {
+		const int owner =
+		    earlier->reach == REACH_ANY ? OWNER_ANY : sent_paths_find_owner(sent, spec->returns[i]);
 
-		if (owner != OWNER_NONE)
-			comparison->reach = spec->has_index && owner == spec->index ? REACH_COUNTERPART : REACH_ANY;
+		if (owner == OWNER_NONE)
+			continue;
+		earlier->reach = spec->has_index && owner == spec->index ? REACH_COUNTERPART : REACH_ANY;
+		if (!(earlier->wide >> i & 1) && sent_paths_are_exceeded(sent, spec->returns[i]))
+			earlier->wide |= UINT64_C(1) << i;
 	}
-	return comparison->reach != REACH_ANY && call_yield(comparison->search->call) == ZKQ_OK;
+	return call_yield(comparison->search->call) == ZKQ_OK;
 }
 
 /* Pairs keep the requests of two arrays linear in their size. */
@@ -223,13 +234,14 @@ find_reach(const struct search *search, struct step *earlier, const struct step 
 {
 	if (earlier->reach == REACH_UNKNOWN) {
 		const bool expand = has_placeholder(json_object_get(earlier->task, "return"));
-		struct comparison comparison = { search, REACH_NONE };
+		const bool is_unknown =
+		    (expand && has_unknown_items(earlier)) || (!search->sent_fields && has_unknown_items(later));
 
-		if ((expand && has_unknown_items(earlier)) || (!search->sent_fields && has_unknown_items(later)))
-			comparison.reach = REACH_ANY;
-		else
-			visit_members(earlier, "return", expand, compare_member, &comparison);
-		earlier->reach = comparison.reach;
+		earlier->reach = is_unknown ? REACH_ANY : REACH_NONE;
+		earlier->wide = is_unknown ? UINT64_MAX : 0;
+		if (!is_unknown)
+			visit_members(earlier, "return", expand, compare_member,
+			    &(struct comparison){ search, earlier });
 	}
 
 	if (earlier->reach != REACH_NONE && earlier->is_paired)
@@ -251,19 +263,31 @@ add_entry(json_t *task)
 	return add_value(entries, json_pack("{sb sb}", "sent_only", true, "optional", true));
 }
 
+/* Returns a new string with the pattern, or with the directory above its first replacement string or variable. */
+static json_t *
+make_constant(const char *pattern)
+{
+	const char *brace = strchr(pattern, '{');
+
+	if (!brace)
+		return json_string(pattern);
+
+	const char *slash = memrchr(pattern, '/', (size_t)(brace - pattern));
+	return slash ? json_stringn(pattern, (size_t)(slash - pattern)) : json_string(".");
+}
+
 /*
  * Adds to a set the patterns of a stage that match a sent path, and others beside it. If "gzip a" is returned by ".",
- * the deletion of "a" must not arrive without "a.gz".
+ * the deletion of "a" must not arrive without "a.gz". The set does not grow with the number of members.
  */
 static void
-add_wide_patterns(const struct search *search, const struct step *step, json_t *patterns)
+add_wide_patterns(const struct step *step, json_t *patterns)
 {
 	EACH_ITEM (item, json_object_get(step->task, "return")) {
-		const char *pattern = json_string_value(item);
+		json_auto_t *pattern = make_constant(json_string_value(item));
 
-		if (!strchr(pattern, '{') && sent_paths_are_exceeded(&search->sent, pattern) &&
-		    !contains_string(patterns, pattern))
-			json_array_append(patterns, item);
+		if ((step->wide >> item_index & 1) && !contains_string(patterns, json_string_value(pattern)))
+			json_array_append(patterns, pattern);
 	}
 }
 
@@ -282,7 +306,7 @@ add_sources(struct search *search, const struct step *later)
 
 		const enum reach reach = find_reach(search, step, later);
 		if (reach != REACH_NONE)
-			add_wide_patterns(search, step, patterns);
+			add_wide_patterns(step, patterns);
 		if (reach == REACH_COUNTERPART)
 			copy_members(entry = add_entry(later->task), step->stage, "numbers offset");
 		if (reach == REACH_ANY)
