@@ -62,6 +62,12 @@ class Pages(unittest.TestCase):
                     if whole["state"] != "held":
                         self.assertEqual(by_id[whole["id"]] | whole, by_id[whole["id"]])
 
+    def test_unfinished_members_name_their_job(self):
+        with serve(workers=0) as (cluster, web):
+            (job,) = cluster.submit("--array=1-3", "--", "true")
+            cluster.wait(lambda: len(read_pages(web, "members=true&limit=2")) == 3, 60, "the members are listed")
+            self.assertEqual([item.get("job_id") for item in read_pages(web, "members=true&limit=2")], [job] * 3)
+
     def test_tasks_end_and_pass_into_the_history_meanwhile(self):
         with serve(workers=0) as (cluster, web):
             held = self.fill(cluster)
