@@ -20,7 +20,10 @@
 #define INTERVAL_MS 60000
 /* zkq-web often starts before ZooKeeper. Until a server has answered, the interval doubles from this value. */
 #define FIRST_INTERVAL_MS 1000
-/* A server that is only restarting must not end the refusal, and one that has been removed must. */
+/*
+ * A server that is only restarting must not end the refusal, and one that has been removed must. Only probes that
+ * another server has answered count, because an outage of the whole ensemble is no sign of a removal.
+ */
 #define SILENT_PROBES_MAX 3
 #define REMEDY \
 	"remove skipACL from its zoo.cfg and its Java options, or accept the risk with \"allow-skip-acl = yes\" in " \
@@ -178,14 +181,15 @@ on_probed(void *context)
 {
 	(void)context;
 	/* A failure in this process says nothing about the servers, so it must not end a refusal. */
-	if (answers) {
+	if (!answers)
+		log_warning("cannot test whether the ZooKeeper servers enforce ACLs: %s", probe_error);
+	else if (json_object_size(answers) == 0)
+		log_debug("no ZooKeeper server has answered the test of ACLs");
+	if (json_object_size(answers) > 0) {
 		forget_former_offenders();
 		add_new_offenders();
-	} else {
-		log_warning("cannot test whether the ZooKeeper servers enforce ACLs: %s", probe_error);
-	}
-	if (json_object_size(answers) > 0)
 		interval_ms = INTERVAL_MS;
+	}
 	timer_set(timer, probes_again ? 0 : interval_ms);
 	interval_ms = MIN(2 * interval_ms, INTERVAL_MS);
 	json_decref(answers);

@@ -6,6 +6,7 @@ import signal
 
 from harness import stories, teamcase
 from harness.httpclient import Events
+from harness.proxy import Forwarder
 from harness.selfservice import DEADLINE_S, SelfServiceCase, job_path
 
 SKIP_ACL = "-Dzookeeper.skipACL=yes"
@@ -156,15 +157,25 @@ class WebOnSkippedAcls(SelfServiceCase):
             self.await_status("bob", 200)
 
     @stories.slow
-    def test_silent_server_is_forgotten_after_three_probes(self):
+    def test_outage_does_not_end_the_refusal(self):
         with self.serve() as cluster:
             self.restart_server(skips_acls=True)
-            self.await_log("only the admin key is served")
-            self.web = self.start_web()
+            self.web = self.start_web("--log-level=debug")
             self.await_status(self.web.link_key, 503)
             cluster.ensemble.kill_server(cluster.ensemble.servers[0])
+            self.await_log("no ZooKeeper server has answered", 3)
             self.assertIn(b"ignores ACLs", self.request(self.web.link_key, "/v1/queues").body)
-            self.await_log("no longer answers")
-            self.assertNotIn(b"ignores ACLs", self.request(self.web.link_key, "/v1/queues").body)
-            self.restart_server(skips_acls=True)
-            self.await_log("only the admin key is served", 2)
+
+    @stories.slow
+    def test_removed_server_is_forgotten(self):
+        with self.serve() as cluster:
+            endpoint = cluster.ensemble.servers[0].endpoint
+            with Forwarder(("127.0.0.1", int(endpoint.rpartition(":")[2]))) as second:
+                self.restart_server(skips_acls=True)
+                self.web = self.start_web("--zk=%s,%s" % (endpoint, second.endpoint))
+                self.await_log("only the admin key is served", 2)
+                second.swallow()
+                self.restart_server(skips_acls=False)
+                self.await_log("no longer answers")
+                self.await_log("now enforces ACLs")
+                self.assertNotIn(b"ignores ACLs", self.request(self.web.link_key, "/v1/queues").body)
