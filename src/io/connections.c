@@ -59,7 +59,9 @@ struct connection {
 };
 
 struct connections {
-	struct evconnlistener *listener;
+	struct event_base *base;
+	struct evconnlistener **listeners;
+	int listener_count;
 	int max;
 	enum tls_mode tls;
 	struct connection *lists[STATES];
@@ -198,6 +200,13 @@ add_newest(struct connections *c)
 }
 
 static void
+set_accepting(struct connections *c, bool accepts)
+{
+	for (int i = 0; i < c->listener_count; i++)
+		(accepts ? evconnlistener_enable : evconnlistener_disable)(c->listeners[i]);
+}
+
+static void
 on_end_of_turn(evutil_socket_t fd, short what, void *context)
 {
 	struct connections *c = context;
@@ -207,7 +216,7 @@ on_end_of_turn(evutil_socket_t fd, short what, void *context)
 	(void)what;
 	add_newest(c);
 	if (c->accepted >= ACCEPTS_MAX && evtimer_add(c->listen_again, &now) != 0)
-		evconnlistener_enable(c->listener);
+		set_accepting(c, true);
 	c->accepted = 0;
 }
 
@@ -218,7 +227,7 @@ on_listen_again(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	evconnlistener_enable(c->listener);
+	set_accepting(c, true);
 }
 
 static void
@@ -297,19 +306,26 @@ limit_unsent(int fd, int bytes)
 }
 
 struct connections *
-connections_new(struct event_base *base, struct evconnlistener *listener, int max, enum tls_mode tls)
+connections_new(struct event_base *base, int max, enum tls_mode tls)
 {
 	struct connections *c = xcalloc(1, sizeof *c);
 
 	c->max = max;
 	c->tls = tls;
-	c->listener = listener;
+	c->base = base;
 	c->end_of_turn = xcheck(event_new(base, -1, 0, on_end_of_turn, c));
 	c->listen_again = xcheck(evtimer_new(base, on_listen_again, c));
 	c->sweep = xcheck(evtimer_new(base, on_sweep, c));
+	return c;
+}
+
+void
+connections_add_listener(struct connections *c, struct evconnlistener *listener)
+{
+	c->listeners = xrealloc(c->listeners, (size_t)(c->listener_count + 1) * sizeof *c->listeners);
+	c->listeners[c->listener_count++] = listener;
 	evconnlistener_set_error_cb(listener, on_accept_error);
 	limit_unsent(evconnlistener_get_fd(listener), KERNEL_UNSENT_MAX); /* accepted connections inherit it */
-	return c;
 }
 
 void
@@ -326,6 +342,7 @@ connections_free(struct connections *c)
 		if (events[i])
 			event_free(events[i]);
 	}
+	free(c->listeners);
 	free(c);
 }
 
@@ -335,7 +352,7 @@ connections_accepted(struct connections *c, struct bufferevent *buffer)
 	add_newest(c);
 	c->newest = buffer;
 	if (++c->accepted >= ACCEPTS_MAX)
-		evconnlistener_disable(c->listener);
+		set_accepting(c, false);
 	event_active(c->end_of_turn, EV_TIMEOUT, 0);
 }
 
@@ -441,8 +458,7 @@ connections_linger(struct connections *c, int fd)
 	tls_buffer_end(fd);
 	connection->fd = duplicate;
 	connection->input = connection->output = NULL;
-	connection->linger = xcheck(event_new(evconnlistener_get_base(c->listener), duplicate, EV_READ | EV_PERSIST,
-	    on_unwanted_input, c));
+	connection->linger = xcheck(event_new(c->base, duplicate, EV_READ | EV_PERSIST, on_unwanted_input, c));
 	event_add(connection->linger, NULL);
 }
 

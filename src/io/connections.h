@@ -27,9 +27,10 @@ struct evconnlistener;
 struct event_base;
 struct http_framing;
 
-/* Limits the connections that listener accepts to max, and starts their TLS. The listener is borrowed. */
-struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max,
-    enum tls_mode tls);
+/* Limits the connections that its listeners accept to max in total, and starts their TLS. */
+struct connections *connections_new(struct event_base *base, int max, enum tls_mode tls);
+/* The listener is borrowed. */
+void connections_add_listener(struct connections *connections, struct evconnlistener *listener);
 /* Frees the bookkeeping, but does not close the connections. The event loop must not run afterwards. */
 void connections_free(struct connections *connections);
 /*

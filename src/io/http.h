@@ -50,6 +50,8 @@ typedef void http_handle_fn(void *context, struct http_request *request);
  */
 struct http_server *http_server_new(struct event_base *base, int fd, const struct http_conf *conf,
     http_handle_fn *handle, void *context);
+/* Also serves the listening stream socket fd, and takes ownership of it. Returns false if fd cannot be watched. */
+bool http_server_add_socket(struct http_server *server, int fd);
 /* Closes all connections, and calls gone() for the requests that are in progress. */
 void http_server_free(struct http_server *server);
 /* Sets a function to call before each response. path is NULL if the request did not reach the handler. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * held_socket.c: takes a socket as sd_listen_fds(3) describes. etc/zkq-web-socket gives systemd the address.
+ * held_socket.c: takes sockets as sd_listen_fds(3) describes. etc/zkq-web-socket gives systemd the address.
  */
 #include "config.h"
 
@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define FIRST_FD 3
@@ -42,8 +43,8 @@ format_address(int fd, const char *port, char text[ADDRESS_SIZE])
 }
 
 /* A name can have several addresses, of which the server takes the first that belongs to this machine. */
-const char *
-held_socket_resolve(const char *address, char numeric[ADDRESS_SIZE])
+static const char *
+resolve_address(const char *address, char numeric[ADDRESS_SIZE])
 {
 	const char *port = strrchr(address, ':') + 1;
 	char *any_port = xasprintf("%.*s0", (int)(port - address), address);
@@ -58,6 +59,28 @@ held_socket_resolve(const char *address, char numeric[ADDRESS_SIZE])
 	return why;
 }
 
+const char *
+held_socket_resolve(const char *address, struct held_addresses *addresses)
+{
+	const char *why = resolve_address(address, addresses->list[0]);
+
+	addresses->count = why ? 0 : 1;
+	if (why)
+		return why;
+	const char *first = addresses->list[0], *port = strrchr(first, ':');
+	const bool lacks_ipv6 = has_prefix(first, "127.0.0.1:") || has_prefix(first, "0.0.0.0:");
+
+	if (strcmp(port, ":0") == 0 || (!lacks_ipv6 && !has_prefix(first, "[::1]:")))
+		return NULL;
+	char *other = xasprintf("%s%s", lacks_ipv6 ? "[::1]" : "127.0.0.1", port);
+
+	/* If this machine lacks the address, no other program can listen there either. */
+	if (!resolve_address(other, addresses->list[1]))
+		addresses->count++;
+	free(other);
+	return NULL;
+}
+
 static int
 count_inherited(void)
 {
@@ -67,29 +90,29 @@ count_inherited(void)
 	return number > 0 && number <= FDS_MAX ? (int)number : 0;
 }
 
-int
-held_socket_take(const char *address)
+void
+held_socket_take(const struct held_addresses *addresses, int fds[HELD_SOCKETS_MAX])
 {
 	const int count = count_inherited(), on = 1;
-	char wanted[ADDRESS_SIZE] = "";
-	int taken = -1;
 
-	if (count > 0 && address)
-		held_socket_resolve(address, wanted);
+	for (int i = 0; i < HELD_SOCKETS_MAX; i++)
+		fds[i] = -1;
 	for (int fd = FIRST_FD; fd < FIRST_FD + count; fd++) {
 		char held[ADDRESS_SIZE] = "another address";
+		int at = 0;
 
-		if (format_address(fd, NULL, held) && taken < 0 && strcmp(held, wanted) == 0) {
-			taken = fd;
+		format_address(fd, NULL, held);
+		while (at < addresses->count && strcmp(held, addresses->list[at]) != 0)
+			at++;
+		if (at == addresses->count || fds[at] >= 0) {
+			log_warning("not using the inherited socket for %s, because it is not that of http-address",
+			    held);
+			close(fd);
 			continue;
 		}
-		log_warning("not using the inherited socket for %s, because it is not that of http-address", held);
-		close(fd);
+		fds[at] = fd;
+		fcntl(fd, F_SETFD, FD_CLOEXEC);
+		fcntl(fd, F_SETFL, O_NONBLOCK);
+		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 	}
-	if (taken < 0)
-		return -1;
-	fcntl(taken, F_SETFD, FD_CLOEXEC);
-	fcntl(taken, F_SETFL, O_NONBLOCK);
-	setsockopt(taken, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-	return taken;
 }

@@ -458,9 +458,9 @@ class Packages(unittest.TestCase):
             self.start(machine, "/opt/build/older")
             web_port.set_address(machine, "127.0.0.1:9001")
             machine.run("systemctl restart zkq-web && dpkg -i --force-confold /opt/build/*.deb")
-            self.assertEqual(web_port.listeners(machine), ["127.0.0.1:9001"])
+            self.assertEqual(web_port.listeners(machine), web_port.with_ipv6(machine, "127.0.0.1:9001"))
             with web_port.never_free(self, machine, 9001):
                 self.assertTrue(web_port.answers(machine, "127.0.0.1:9001"))
                 machine.run("systemctl stop zkq-web && dpkg -i --force-confold /opt/build/*.deb")
                 machine.run("systemctl start zkq-web")
-            self.assertEqual(web_port.listeners(machine), ["127.0.0.1:9001"])
+            self.assertEqual(web_port.listeners(machine), web_port.with_ipv6(machine, "127.0.0.1:9001"))

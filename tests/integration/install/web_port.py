@@ -44,6 +44,12 @@ def listeners(machine):
     return machine.run("/usr/bin/python3 -c " + shlex.quote(LISTENERS % machine.pid("zkq-web"))).split()
 
 
+def with_ipv6(machine, address):
+    """Returns the listeners of a server at this IPv4 address, which also takes its port at ::1 if there is one."""
+    has_ipv6 = "0" * 31 + "1 " in machine.run("cat /proc/net/if_inet6", check=False)
+    return [address] + ["::1:" + address.partition(":")[2]] * has_ipv6
+
+
 def answers(machine, address=DEFAULT):
     return "/console/" in machine.run(
         "curl -sS -m 60 --noproxy '*' -H 'Host: localhost' http://" + address, check=False
@@ -86,22 +92,22 @@ def check_held(case, machine):
         case.assertFalse(answers(machine))
         machine.run("cp /run/conf %s && systemctl start zkq-web" % CONF)
         case.assertTrue(answers(machine))
-    case.assertEqual(listeners(machine), [DEFAULT])
+    case.assertEqual(listeners(machine), with_ipv6(machine, DEFAULT))
 
 
 def check_addresses(case, machine):
     """A restart moves the server to the address of zkq.conf, and leaves it reachable nowhere else."""
     for configured, expected in (
         ("127.0.0.2:9001", ["127.0.0.2:9001"]),
-        (":9001", ["0.0.0.0:9001"]),
+        (":9001", with_ipv6(machine, "0.0.0.0:9001")),
         ("unix:/run/zkq-web/socket", []),
-        ("localhost:9002", None),
-        ("127.0.0.1", [DEFAULT]),
+        ("localhost:9002", with_ipv6(machine, "127.0.0.1:9002")),
+        ("127.0.0.1", with_ipv6(machine, DEFAULT)),
     ):
         set_address(machine, configured)
         machine.run("systemctl restart zkq-web")
         found = listeners(machine)
-        case.assertIn(found, [expected] if expected is not None else [["127.0.0.1:9002"], ["::1:9002"]])
+        case.assertEqual(found, expected)
         case.assertTrue(not expected or answers(machine, expected[0].replace("0.0.0.0", "127.0.0.1")))
         machine.run("systemctl stop zkq-web")
         case.assertEqual(listeners(machine), found)
@@ -116,7 +122,7 @@ def check_addresses(case, machine):
     ):
         machine.run("mkdir -p $(dirname {0}); echo {1} >{0}".format(drop_in, shlex.quote("[Service]\n" + setting)))
         machine.run("systemctl daemon-reload; systemctl restart zkq-web")
-        case.assertEqual((listeners(machine), answers(machine)), ([expected], True))
+        case.assertEqual((listeners(machine), answers(machine)), (with_ipv6(machine, expected), True))
         machine.run("systemctl stop zkq-web")
         case.assertEqual(listeners(machine), [])
     machine.run("rm %s; systemctl daemon-reload; systemctl start zkq-web" % drop_in)

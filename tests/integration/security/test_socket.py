@@ -13,6 +13,14 @@ from harness.usersfile import UsersCase, replace_file
 EXIT_USAGE, EXIT_SYSTEM, EXIT_CONFIG = 64, 71, 78
 
 
+def has_ipv6():
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
 @stories.direct
 class Socket(UsersCase):
     def fail_to_listen(self, address, code=EXIT_SYSTEM):
@@ -57,7 +65,14 @@ class Socket(UsersCase):
         with self.begin() as cluster, socket.create_server(("127.0.0.1", 0)) as held:
             port = held.getsockname()[1]
             address = "127.0.0.1:%d" % port
-            for given, printed in (address, address), (":%d" % port, "0.0.0.0:%d" % port), ("unix:/a/b", "unix:/a/b"):
+            other = "\n[::1]:%d" % port if has_ipv6() else ""
+            for given, printed in (
+                (address, address + other),
+                (":%d" % port, "0.0.0.0:%d" % port + other),
+                ("127.0.0.2:%d" % port, "127.0.0.2:%d" % port),
+                ("127.0.0.1:0", "127.0.0.1:0"),
+                ("unix:/a/b", "unix:/a/b"),
+            ):
                 options = "--http-address=" + given, "--behind-proxy", "--allow-host=zkq.example.org"
                 self.assertEqual(self.zkq(None, "web", "--print-address", *options), printed + "\n")
 
@@ -76,6 +91,29 @@ class Socket(UsersCase):
                     finally:
                         server.terminate()
                 self.assertEqual((own_port == port, "not using" not in lines[0]), (configured == address,) * 2)
+
+    def test_both_addresses_of_localhost(self):
+        """Clients of http://localhost try either address, so no other program may listen at one of them."""
+        if not has_ipv6():
+            self.skipTest("this machine lacks the address ::1")
+        with self.begin() as cluster:
+            environment = dict(cluster.environment, XDG_STATE_HOME=cluster.folder)
+            for own, other, family in ("127.0.0.1", "::1", socket.AF_INET6), ("[::1]", "127.0.0.1", socket.AF_INET):
+                with socket.create_server((other, 0), family=family) as impostor:
+                    port = impostor.getsockname()[1]
+                    command = [*cluster.program("zkq-web"), "--http-address=%s:%d" % (own, port)]
+                    self.assertRegex(self.fail_to_listen("%s:%d" % (own, port)), re.escape(other) + ".*in use")
+                options = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
+                with subprocess.Popen(command, env=environment, **options) as server:
+                    try:
+                        self.assertIn(own, server.stdout.readline())
+                        for host in "127.0.0.1", "::1":
+                            connection = http.client.HTTPConnection(host, port, timeout=60)
+                            connection.request("GET", "/", headers={"Host": "localhost"})
+                            self.assertEqual(connection.getresponse().status, 200)
+                            connection.close()
+                    finally:
+                        server.terminate()
 
     def test_check_config(self):
         with self.serve() as cluster:
