@@ -37,7 +37,7 @@ print_workers(const char *name, const json_t *reply, bool is_quiet)
 			    get_string_or(worker, "detail", get_string(worker, "reason")));
 	EACH_ITEM (worker, json_object_get(reply, "left_out"))
 		if (!is_quiet)
-			cli_message("unsuitable: %s (%s)", get_string(worker, "name"), get_string(worker, "reason"));
+			cli_message("left out: %s (%s)", get_string(worker, "name"), get_string(worker, "reason"));
 	return available;
 }
 

@@ -63,18 +63,31 @@ def kill_leader(cluster):
 
 
 class Rolling(unittest.TestCase):
-    def test_workers_without_the_secret_or_image_are_left_out(self):
+    def test_no_unsuitable_worker_is_left_out_unasked(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
-            cluster.worker("boxed", extra=["--image-command=env --chdir"])
-            cluster.worker("plain")
-            cluster.ready(2)
-            done = cluster.zkq("run", "--all-workers", "--image=/usr", "pwd")
+            cluster.worker("boxed", 2, extra=["--image-command=env --chdir"])
+            cluster.worker("plain", 1)
+            cluster.worker("other", 1, queues="other")
+            cluster.ready(3)
+            for option, message in (
+                ("--image=/usr", "worker plain is not configured for image; to leave it out, add --not-on=plain"),
+                ("--cpus=2", "worker plain is too small (cpus); to leave it out, add --not-on=plain"),
+                ("--secret=DB", "worker boxed is not configured for secret:DB, and 1 more cannot run the task"),
+            ):
+                done = cluster.zkq("submit", "--all-workers", option, "true")
+                self.assertEqual((done.returncode, done.stdout), (1, ""))
+                self.assertIn(message, done.stderr)
+            done = cluster.zkq("run", "--all-workers", "--image=/usr", "--not-on=plain", "pwd")
             self.assertEqual((done.returncode, done.stdout), (0, "boxed\t/usr\n"), done.stderr)
-            self.assertIn("skipping workers that are not configured for image: plain", done.stderr)
-            done = cluster.zkq("submit", "--all-workers", "--secret=DB", "true")
-            self.assertEqual((done.returncode, done.stdout), (1, ""))
-            self.assertIn("no worker can run the task: boxed is not configured for secret:DB", done.stderr)
+
+            cluster.zkq("cron", "set", "wide", "--at=never", "--all-workers", "--cpus=2", "echo", "ran")
+            for option in "--all-workers", "--on=plain":
+                done = cluster.zkq("cron", "run", "wide", option)
+                self.assertEqual((done.returncode, done.stdout), (65, ""))
+                self.assertIn("worker plain does not meet", done.stderr)
+            self.assertIn("unavailable: plain (too small (cpus))", cluster.zkq("cron", "run", "wide").stderr)
+            self.assertEqual(cluster.zkq("cron", "run", "wide", "--on=boxed", "--follow").stdout, "boxed\tran\n")
 
     def test_restart_stops_at_the_third_worker_and_is_continued(self):
         """The leader is killed during the run and during its retry. tests/audit checks the limit at the end."""

@@ -136,6 +136,10 @@ add_worker(struct zkq_call *call, const char *job_name, const json_t *worker, js
 		return reject_workers(call, job_name,
 		    arena_printf(&call->arena, "worker %s: %s; give it another name, stop it, or name only the others",
 			name, get_string(worker, "detail")));
+	} else if (has_string(worker, "reason", "unsuitable")) {
+		return reject_workers(call, job_name,
+		    arena_printf(&call->arena, "worker %s does not meet the job's requirements; name only the others",
+			name));
 	} else if (!get_bool(worker, "available")) {
 		return reject_workers(call, job_name,
 		    arena_printf(&call->arena, "worker %s is %s; wait until it is available, or name only the others",
