@@ -61,7 +61,7 @@ assembly_load_script(struct assembly *assembly, size_t position)
 	} else {
 		script_read_directives(assembly->script, assembly->directives);
 		job_options_set_limits(assembly->directives);
-		sbatch_warn_if_incomplete(assembly->script->path, assembly->script->data, &assembly->stack);
+		sbatch_check_resources(assembly->script->path, assembly->script->data, &assembly->stack);
 	}
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sbatch.c: warns about the "#SBATCH" lines of a script; see sbatch.h.
+ * sbatch.c: checks the "#SBATCH" lines of a script; see sbatch.h.
  */
 #include "config.h"
 
@@ -133,7 +133,7 @@ sbatch_warn_if_unconverted(const char *path, const char *script)
 	json_decref(header.options);
 }
 
-/* ---- scripts for both systems ---- */
+/* ---- arrays and GPUs ---- */
 
 /* Returns whether a value such as "2", "a100:2" or "gpu:0" ends with the count 0. */
 static bool
@@ -164,20 +164,19 @@ has_gpu_option(const struct stack *stack)
 }
 
 void
-sbatch_warn_if_incomplete(const char *path, const char *script, const struct stack *stack)
+sbatch_check_resources(const char *path, const char *script, const struct stack *stack)
 {
 	const struct header header = read_header(script);
 	const char *option;
 	json_t *value;
 
-	if (!header.has_directives)
-		json_object_clear(header.options);
 	json_object_foreach (header.options, option, value) {
 		if (has_word("-a --array", option) && !stack_find(stack, "file " LAYER_MEMBERS))
-			cli_message_once("warning: %s: '#SBATCH %s' is ignored, so the script runs only once, without "
-					 "an index; add the line '#ZKQ --array=%s'",
+			layer_fatal(NULL, "",
+			    "%s: zkq ignores '#SBATCH %s', so the script would run only once, without an index; "
+			    "convert it, or add the line '#ZKQ --array=%s'",
 			    path, option, json_string_value(value));
-		if (asks_for_gpus(option, json_string_value(value)) && !has_gpu_option(stack))
+		if (header.has_directives && asks_for_gpus(option, json_string_value(value)) && !has_gpu_option(stack))
 			cli_message_once("warning: %s: '#SBATCH %s' is ignored, so the task gets no GPU; add a line "
 					 "such as '#ZKQ --gpus=1'",
 			    path, option);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sbatch.h: warns about the "#SBATCH" lines of a script for Slurm, which zkq does not obey. Like Slurm, the functions
- * look only at the lines before the first command. path names the script in the warnings.
+ * sbatch.h: checks the "#SBATCH" lines of a script for Slurm, which zkq does not obey. Like Slurm, the functions
+ * look only at the lines before the first command. path names the script in the messages.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 /* Unless the script also has directives, warns about each option in these lines, and names the converter. */
 void sbatch_warn_if_unconverted(const char *path, const char *script);
 /*
- * A script that also has directives serves both systems, so most differences are intended. Warns only if its "#SBATCH"
- * lines ask for an array or for GPUs, and no layer of the task does. The stack must include the directives.
+ * Ends the command if these lines ask for an array and no layer of the task does. For a script that also has
+ * directives, and thus serves both systems, likewise warns about GPUs. The stack must include the directives.
  */
-void sbatch_warn_if_incomplete(const char *path, const char *script, const struct stack *stack);
+void sbatch_check_resources(const char *path, const char *script, const struct stack *stack);
