@@ -101,9 +101,36 @@ def test_outcomes_that_cannot_come_back(plain):
             future.result()
 
 
-def test_remaining_thread_does_not_delay_the_value(plain):
-    future = plain.submit(lambda: threading.Thread(target=time.sleep, args=[90]).start() or print("text") or 1)
-    assert future.result(60) == 1 and future.task.output() == b"text\n"
+@pytest.mark.parametrize("kind", ["thread", "pool"])
+def test_remaining_threads_finish_their_work(cluster, tmp_path, monkeypatch, kind):
+    def write_after_the_call():
+        threading.main_thread().join()
+        with open("late", "w") as file:
+            file.write("written")
+
+    def start():
+        if kind == "thread":
+            threading.Thread(target=write_after_the_call).start()
+        else:
+            sys.pool = concurrent.futures.ThreadPoolExecutor(1)
+            sys.pool.submit(lambda: time.sleep(0.5) or print("written", end="", file=open("late", "w"), flush=True))
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+        return 1
+
+    monkeypatch.chdir(tmp_path)
+    with zkq.Executor(returns="late") as executor:
+        future = executor.submit(start)
+        assert future.result(60) == 1
+    future.task.download("copy")
+    assert (tmp_path / "copy/late").read_text() == "written"
+
+
+def test_endless_thread_fails_its_call(plain, monkeypatch):
+    monkeypatch.setattr(zkq._batch, "THREADS_WAIT_S", 0.1)
+    future = plain.submit(lambda: threading.Thread(target=threading.Event().wait, name="uploader").start())
+    with pytest.raises(zkq.RemoteError, match="were killed: uploader; join them"):
+        future.result(60)
+    assert future.task.wait().state == "failed"
 
 
 def test_idle_process_pool_does_not_outlast_its_call(plain):

@@ -34,6 +34,7 @@ VALUES_BYTES_MAX = 256 << 20  # a batch starts no more calls at this size, which
 TASKS_PER_SLOT = 2  # one runs, and one is ready to start
 TASKS_MIN = 16  # once tasks stay for a while, this many show an autoscaler that there is work
 TASKS_MAX = 10_000  # see also QUEUED_BYTES_MAX in _tracker.py
+THREADS_WAIT_S = 120.0  # as for the background processes of a task
 DEFAULT_RETRY_DELAY_S = 10  # as in zkq-task(5)
 # With these options, the task of a call cannot be shared or repeated without changing their meaning.
 SINGLE_OPTIONS = {"limits", "mutex", "no_retry_on", "notify", "on_done", "on_end", "on_fail", "retry_on", "return"}
@@ -256,6 +257,7 @@ class Settings:
             "returns": self.returns,
             "earlier_attempts": first.attempts,
             "budget_s": batch.budget_s,
+            "threads_wait_s": THREADS_WAIT_S,
             "report_stream": self.report_stream,
             # A future must not depend on the others. The iterator of map() would wait for a slow call in any case.
             "values_bytes_max": _runner.OVERRUN_BYTES_MAX if has_futures else VALUES_BYTES_MAX,

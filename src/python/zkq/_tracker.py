@@ -34,7 +34,7 @@ from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_tem
 from ._runner import OVERRUN_S
 from ._task import Task, make_failure
 from ._transfer import Outcome, Sender, fetch_outcome, fetch_overrun, make_exception
-from ._transfer import reject_calls_with_left_files, reject_incomplete_calls
+from ._transfer import reject_calls_with_left_files, reject_calls_with_running_threads, reject_incomplete_calls
 from ._transport import SIGNAL_CHECK_S
 
 REQUEST_BYTES_MAX = 512 << 10  # half of the default --max-body of zkq-web
@@ -546,6 +546,7 @@ class Tracker:
         for call in batch.list_open()[:1]:
             assert call.bundle
             reject_incomplete_calls(task, outcome, call.bundle, self._settings.unwanted)
+        reject_calls_with_running_threads(task, outcome)
         reject_calls_with_left_files(task, outcome)
         for call, (report, value, error) in zip(batch.calls, outcome.calls):
             if call.batch is not batch:

@@ -157,6 +157,18 @@ def reject_calls_with_left_files(task: Task, outcome: Outcome) -> None:
         start = start if names is None else end
 
 
+def reject_calls_with_running_threads(task: Task, outcome: Outcome) -> None:
+    """Fail the calls of a process whose threads were killed, unless they have failed anyway."""
+    if names := (outcome.last or {}).get("threads"):
+        listed = escape(", ".join(names[: _runner.LEFT_NAMES_MAX]))
+        message = (
+            f"threads were still running two minutes after the last call of its process, and were killed: {listed}; "
+            "join them in the call, or give them daemon=True"
+        )
+        for number, (report, _, error) in enumerate(outcome.calls):
+            outcome.calls[number] = report, None, error or make_exception(task, (None, message, ""))
+
+
 def _describe_left_files(task: Task, names: list[str], calls: int) -> str:
     subject = "the call" if calls == 1 else f"this call or one of {calls - 1} others in its process"
     listed = ", ".join(names[: _runner.LEFT_NAMES_MAX] + ["..."] * (len(names) > _runner.LEFT_NAMES_MAX))
