@@ -27,6 +27,15 @@ def hash_directory(path):
     return hashlib.sha256(os.fsencode(path)).hexdigest()[:32]
 
 
+def move_notes(state, old, new):
+    """The notes are valid only in the directory in which the user has worked. Writing them also renews their age."""
+    old_hash, new_hash = hash_directory(old), hash_directory(new)
+    for path in [path for path in state.rglob("*") if path.is_file()]:
+        data = path.read_bytes().replace(old_hash.encode(), new_hash.encode())
+        path.write_bytes(data.replace(os.fsencode(old), os.fsencode(new)))
+        path.rename(path.with_name(path.name.replace(old_hash[:16], new_hash[:16])))
+
+
 class Opening:
     """The tests of one release. A subclass sets "archive"."""
 
@@ -52,13 +61,10 @@ class Opening:
         with tarfile.open(self.archive) as archive:
             archive.extractall(top)
         facts = json.loads((top / "facts.json").read_text("ascii"))
-        self.ids = facts["ids"]
+        self.ids, self.series_day = facts["ids"], facts.get("series_day")
         self.exported = json.loads((top / "export").read_text("utf-8").partition("\n")[0])["at"]
 
-        # The notes are valid only in the directory in which the user has worked.
-        for path in top.glob("state/last-*"):
-            hashes = hash_directory(facts["directory"]), hash_directory(os.path.realpath(self.user.directory))
-            path.write_text(path.read_text("utf-8").replace(*hashes), "utf-8")
+        move_notes(top / "state", facts["directory"], os.path.realpath(self.user.directory))
         # The store's files would expire one day. Results do not, because they age only while a leader runs.
         an_hour_ago = time.time() - 3600
         for path in top.glob("store/**/*"):
@@ -94,6 +100,12 @@ class Opening:
         self.check_write_back()
         if "stored_run" in self.ids:
             self.check_stored_job()
+        if "defaults_run" in self.ids:
+            self.check_defaults()
+        if self.series_day:
+            self.check_series()
+        if "displaced" in self.ids:
+            self.check_displaced()
         self.check_history(is_imported)
         self.check_tree([])
 
@@ -116,7 +128,11 @@ class Opening:
         self.assertEqual(self.zkq("logs", task).stdout, "waited 40000\n")
         self.cluster.wait(lambda: set(read_hook_states()) & {"done", "failed"}, DEADLINE_S, "the hook has ended")
         self.assertEqual(read_hook_states(), ["done"])
-        self.assertEqual(self.zkq("retry", "--follow", task, code=3).stdout, "waited 40000\n")
+        options = ["--follow"]
+        if os.path.isdir(self.cluster.folder + "/state/last-records"):
+            self.assertIn("changed or removed sent", self.zkq("retry", "--follow", task, code=125).stderr)
+            options.append("--as-submitted")
+        self.assertEqual(self.zkq("retry", *options, task, code=3).stdout, "waited 40000\n")
 
         self.zkq("wait", self.ids["waiting_array"])
         self.assertEqual(self.zkq("logs", self.ids["waiting_array"] + "[2]").stdout, "member 2\n")
@@ -171,11 +187,36 @@ class Opening:
         self.assertEqual(self.zkq("cron", "run", "-f", "refund", "-eORDER=8", "-eMODE=apply").stdout, "apply 8\n")
         self.assertIn("ORDER", self.zkq("cron", "run", "refund", "-eORDER=x", code=65).stderr)
 
+    def check_defaults(self):
+        failed = self.ids["defaults_run"]
+        self.assertEqual(self.read_json("show", failed + "/leave")["items"][0]["left_files"]["names"], ["left"])
+        run = self.zkq("cron", "run", "defaults", "--wait", "-eREASON=second").stdout.strip()
+        self.assertEqual(self.zkq("logs", run + "/plain").stdout, "a b\n")
+        self.assertEqual(self.read_json("show", run + "/plain")["items"][0]["result"], "waited\n")
+        # A run with another comment has done the same work.
+        self.assertIn(run, self.zkq("retry", failed, code=1).stderr)
+        exported = self.zkq("cron", "export", "--queue=default", "--force").stdout
+        for line in "job-time-limit: 1h", "orphans: kill", "chdir: '~'":
+            self.assertIn(line, exported)
+
+    def check_series(self):
+        """A backfill finds nothing to do, although the table has dropped the first times of the day."""
+        self.assertEqual(self.zkq("cron", "run", "frequent", "--date={0}..{0}".format(self.series_day)).stdout, "")
+
+    def check_displaced(self):
+        task = self.ids["displaced"]
+        self.assertIsNone(self.cluster.client.exists(self.cluster.result_path(task)))
+        self.zkq("prune", "--queue=busy")
+        self.assertEqual(self.zkq("logs", task).stdout, LARGE)
+        self.zkq("get", "--directory=copy", task)
+        self.assertEqual(self.user.read("copy/displaced"), LARGE)
+
     def check_history(self, is_imported):
         def read_usage(queue):
             return self.read_json("usage", "--since=0", "--until=" + self.exported, "--queue=" + queue)
 
-        self.assertEqual(read_usage("default")["total"]["failures"], 3 + ("stored_run" in self.ids))
+        failed_runs = self.ids.keys() & {"stored_run", "defaults_run"}
+        self.assertEqual(read_usage("default")["total"]["failures"], 3 + len(failed_runs))
         if "recorded" not in self.ids:
             return  # version 1.0 has no history
         self.assertEqual(read_usage("team")["total"]["tasks"], 1)
