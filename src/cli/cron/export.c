@@ -128,18 +128,45 @@ write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 	return finish_replacement(&file, files_download_input(cron_queue, input, file.out));
 }
 
+struct exported {
+	const char *name;
+	bool is_sent_whole; /* a stage is sent the schedule's directory, which must not contain those of other stages */
+};
+
+static bool
+sends_parent(const json_t *stage)
+{
+	return !json_object_get(stage, "files") && contains_string(json_object_get(stage, "send"), ".");
+}
+
+static bool
+is_sent_whole(const json_t *mapping)
+{
+	json_t *stages = json_object_get(mapping, "stages"), *stage;
+	const char *label;
+	bool found = false;
+
+	json_object_foreach (stages, label, stage)
+		found |= sends_parent(stage);
+	EACH_ITEM (item, stages)
+		found |= sends_parent(item);
+	return found;
+}
+
 /* Each schedule has its own directory, because two of them may store different versions of one script. */
 static int
-write_files(json_t *mapping, const char *stage, const json_t *files, void *schedule)
+write_files(json_t *mapping, const char *stage, const json_t *files, void *context)
 {
+	const struct exported *schedule = context;
 	json_auto_t *names = json_array();
 	char *target;
 	int fd;
 
 	if (stage)
-		target = xasprintf(EXPORT_DIRECTORY "/%s/stage-%s", (char *)schedule, stage);
+		target = xasprintf(EXPORT_DIRECTORY "/%s%cstage-%s", schedule->name,
+		    schedule->is_sent_whole ? '+' : '/', stage);
 	else
-		target = xasprintf(EXPORT_DIRECTORY "/%s", (char *)schedule);
+		target = xasprintf(EXPORT_DIRECTORY "/%s", schedule->name);
 
 	int code = files_open_directory(directory, target, &fd);
 
@@ -150,7 +177,10 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 		code = 0;
 	}
 
-	put_string(mapping, "local-dir", stage ? basename(target) : target);
+	if (stage)
+		put_format(mapping, "local-dir", "%s%s", schedule->is_sent_whole ? "../" : "", basename(target));
+	else
+		put_string(mapping, "local-dir", target);
 	describe_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (code == 0 && has_string(input, "as", "stdin"))
@@ -323,7 +353,8 @@ write_all_files(json_t *schedules)
 	local_confine();
 
 	json_object_foreach (schedules, name, mapping) {
-		const int code = describe_each_files(mapping, write_files, (char *)name);
+		const int code =
+		    describe_each_files(mapping, write_files, &(struct exported){ name, is_sent_whole(mapping) });
 
 		if (code)
 			return code;

@@ -297,6 +297,10 @@ def make_job(tasks: list[Json], defaults: Json) -> Json:
     return {**key, "tasks": tasks, "defaults": defaults}
 
 
+def _sends_top(options: Json) -> bool:
+    return any(os.path.normpath(path) == "." for name in ("send", "share") for path in options.get(name, []))
+
+
 def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], origin: Json | None = None) -> Json:
     """Return the job for the arguments of Client.graph(). origin is that of an earlier job, whose options stay."""
     origin, options = origin or {}, dict(options)
@@ -304,10 +308,13 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     file_options = to_request({name: options.get(name) for name in FILE_OPTIONS})
     options.update(file_options)
     shell = options.pop("shell", origin.get("shell"))
-    members = [
-        make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
-        for task in list(limit_count(tasks))
-    ]
+    members = []
+    for task in list(limit_count(tasks)):
+        paths = to_request({name: task.get(name) for name in ("send", "share")})
+        member = make_task({"shell": shell, **task, **paths}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
+        if _sends_top(paths) or _sends_top(file_options):
+            member["lineage"] = {**member.get("lineage", {}), "sends_top": True}  # see "Jobs" in PROTOCOL.md
+        members.append(member)
     common = dict(options)
     if _sends_member_files(file_options):  # every stage has packed them for its own items
         common.update(dict.fromkeys(FILE_OPTIONS))

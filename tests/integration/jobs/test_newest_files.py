@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 import unittest
@@ -36,6 +37,14 @@ job = zkq.Client().graph([
 ])
 job.wait()
 print(job.state)
+"""
+
+TOP_GRAPH = """
+import zkq
+for own, common in ({"send": iter(["."])}, {}), ({}, {"send": "."}):
+    first = {"label": "a", "command": "echo new >b.csv", "returns": "b.csv"}
+    job = zkq.Client().graph([first, {"after": "a", "command": "cat b.csv", **own}], shell=True, **common).wait()
+    print(list(job.members())[-1].output().decode(), end="")
 """
 
 
@@ -131,6 +140,44 @@ class NewestFiles(unittest.TestCase):
             self.client.write("p.yaml", json.dumps({"stages": stages}))
             job = self.client.submit("--wait", "p.yaml")
             self.assertEqual(self.zkq("logs", job + "/second").stdout.split(), files.split(), patterns)
+
+    def test_first_run_with_the_whole_directory_equals_the_second(self):
+        """The results of "new" and "many" are written back. Those of "split" and "scratch" are not."""
+        self.client.write("own/a", "")
+        stages = {
+            "new": {"shell": "mkdir -p d; touch b.csv d/c.csv e.key", "return": ["b.csv", "d", "e.key"]},
+            "many": {"array": "1-2", "shell": "touch m{}.csv", "return": "m{}.csv"},
+            "split": {"shell": "touch part.csv", "return": "part.csv"},
+            "scratch": {"shell": "touch scratch.csv", "return": "scratch.csv", "write-back": False},
+            "use": {"receive": "split", "shell": "true", "exclude": "VERSION"},
+            "other": {"after": "new", "shell": "true", "exclude": "own"},
+            "last": {
+                "after": ["new", "many", "scratch", "use"],
+                "exclude": "*.key",
+                "shell": "find * -name '*.csv' -o -name '*.key' -o -name '*stage-*' | sort; exit ${CODE-0}",
+            },
+        }
+        expected = "b.csv\nd/c.csv\nm1.csv\nm2.csv\n"
+        self.client.write("p.yaml", json.dumps({"send": "./", "stages": stages}))
+        environment = {**self.cluster.environment, **python_environment()}
+        program = [sys.executable, "-c", TOP_GRAPH]
+        self.assertEqual(subprocess.check_output(program, cwd=self.client.directory, env=environment), b"new\nnew\n")
+
+        self.zkq("cron", "set", "-q", "whole", *daily(2), "p.yaml")
+        os.mkdir(self.client.path("exported"))
+        self.zkq("cron", "export", "exported/s.yaml")
+        self.zkq("cron", "remove", "-q", "whole")
+        self.zkq("cron", "apply", "-q", "exported/s.yaml")
+        shutil.rmtree(self.client.path("exported"))
+        self.zkq("cron", "run", "-q", "--wait", "whole")
+        self.assertEqual(self.zkq("logs", "-q", "last/last").stdout, expected)
+        self.zkq("cron", "remove", "-q", "whole")
+
+        self.zkq("submit", "-q", "--wait", "-eCODE=1", "p.yaml", code=1)
+        self.zkq("retry", "-q", "--wait", "--keep-results", "-eCODE=0", "last")
+        self.assertEqual(self.zkq("logs", "-q", "last/last").stdout, expected)
+        for _ in range(2):
+            self.assertEqual(self.zkq("run", "-q", "p.yaml").stdout, expected)
 
     def test_patterns_with_items_and_variables(self):
         """The first stage renames d/e/a.log, and also returns a file that has nothing to do with it."""

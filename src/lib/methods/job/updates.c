@@ -35,8 +35,10 @@ struct step {
 	uint32_t first; /* the number of its first member */
 	const char *needs, *needs_any;
 	bool returns_files, is_final;
-	enum reach reach; /* with search.sent */
-	uint64_t wide;    /* bit N is set if pattern N of a member covers a path of search.sent, and others beside it */
+	bool sends_top;       /* it is sent "." */
+	bool is_written_back; /* no stage receives it, so its files go to the user's directory */
+	enum reach reach;     /* with search.sent */
+	uint64_t wide; /* bit N is set if pattern N of a member covers a path of search.sent, and others beside it */
 	/* Its relation to the stage whose sources are being searched: */
 	bool is_earlier;
 	bool is_paired;   /* receive_each leads to it, directly or not */
@@ -281,12 +283,12 @@ make_constant(const char *pattern)
  * the deletion of "a" must not arrive without "a.gz". The set does not grow with the number of members.
  */
 static void
-add_wide_patterns(const struct step *step, json_t *patterns)
+add_wide_patterns(const struct step *step, uint64_t wide, json_t *patterns)
 {
 	EACH_ITEM (item, json_object_get(step->task, "return")) {
 		json_auto_t *pattern = make_constant(json_string_value(item));
 
-		if ((step->wide >> item_index & 1) && !contains_string(patterns, json_string_value(pattern)))
+		if ((wide >> item_index & 1) && !contains_string(patterns, json_string_value(pattern)))
 			json_array_append(patterns, pattern);
 	}
 }
@@ -304,9 +306,12 @@ add_sources(struct search *search, const struct step *later)
 		if (!step->is_earlier || !step->returns_files || step->is_received)
 			continue;
 
-		const enum reach reach = find_reach(search, step, later);
+		/* Other new files are intermediate results, which no run would send with ".". */
+		const bool is_in_top = later->sends_top && step->is_written_back;
+		const enum reach reach = is_in_top ? REACH_ANY : find_reach(search, step, later);
+
 		if (reach != REACH_NONE)
-			add_wide_patterns(step, patterns);
+			add_wide_patterns(step, is_in_top ? UINT64_MAX : step->wide, patterns);
 		if (reach == REACH_COUNTERPART)
 			copy_members(entry = add_entry(later->task), step->stage, "numbers offset");
 		if (reach == REACH_ANY)
@@ -336,6 +341,14 @@ is_sent_files(const struct step *step)
 	    (get_bool(step->task, "job_files") || inputs_include(step->task, INPUT_ARCHIVE));
 }
 
+static void
+mark_received(const struct search *search, const json_t *receiver)
+{
+	EACH_ITEM (entry, json_object_get(receiver, "receive_stages"))
+		if (!get_bool(entry, "sent_only"))
+			find_step(search, (uint32_t)atol(get_string(entry, "numbers")))->is_written_back = false;
+}
+
 int
 updates_add_sources(struct zkq_call *call, const char *queue, const json_t *job)
 {
@@ -354,7 +367,10 @@ updates_add_sources(struct zkq_call *call, const char *queue, const json_t *job)
 			.needs = get_string(task, "needs"),
 			.needs_any = get_string(task, "needs_any"),
 			.returns_files = get_element(task, "return", 0) != NULL,
-			.is_final = get_bool(task, "final") };
+			.is_final = get_bool(task, "final"),
+			.sends_top = get_bool(json_object_get(task, "lineage"), "sends_top"),
+			.is_written_back = !json_is_false(json_object_get(task, "write_back")) };
+		mark_received(&search, task);
 	}
 
 	for (struct step *step = search.steps; error == ZKQ_OK && step < search.steps + search.count; step++) {
