@@ -44,6 +44,28 @@ history_use_allow_displaced(json_t *request)
 	put_bool(request, "history", false);
 }
 
+void
+history_use_allow_later(json_t *request, bool is_optional)
+{
+	if (history_use.always || history_use.never)
+		return;
+	put_string(request, "auto_history",
+	    is_optional || history_use.automatic == SEARCH_OR_WARN ? "optional" : "required");
+}
+
+void
+history_use_advise(const json_t *request, const char *word)
+{
+	const bool can_narrow = !get_string(request, "queue") && !history_use.lacks_queue_option;
+
+	if (history_use.automatic == SEARCH_NEVER)
+		cli_message("%s: give the id of the task, because the history may have a later task of this name",
+		    word);
+	else
+		cli_message("%s: add %s--no-history to search only ZooKeeper", word,
+		    can_narrow ? "-Q to search only one queue, or " : "");
+}
+
 /* A queue can have dozens of losses, so one line covers all of them. */
 static void
 report_losses(const json_t *losses)

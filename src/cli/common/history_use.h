@@ -9,7 +9,7 @@
 
 /* What a command does if a period, a schedule or a name needs the history, and the user has given no option. */
 enum automatic_search {
-	SEARCH_NEVER,   /* the default, for commands that change tasks */
+	SEARCH_NEVER,   /* the default, for commands that change tasks; but see history_use_allow_later() */
 	SEARCH_OR_FAIL, /* a history that cannot be read is an error */
 	SEARCH_OR_WARN, /* it is only a warning */
 };
@@ -41,6 +41,13 @@ void history_use_allow(json_t *request);
  * that may merely warn about the history does without them.
  */
 void history_use_allow_displaced(json_t *request);
+/*
+ * Lets a request search the history for a later task of a name that has a task in ZooKeeper. Commands that change tasks
+ * search too, because they would otherwise act on an outdated task. is_optional makes an unreadable history a warning.
+ */
+void history_use_allow_later(json_t *request, bool is_optional);
+/* Prints how to do without the store, after this request has failed to search the history for the name word. */
+void history_use_advise(const json_t *request, const char *word);
 /*
  * Prints on standard error what a reply, which may be NULL, has noted about the history: that it was left out, is
  * unreadable, or has lost records. word is the name that was looked up, or NULL for a list.

@@ -127,7 +127,9 @@ class Search(Case):
         self.check("status backup report", later[:2])
         self.assertEqual(self.zkq("status", "--outcome", "--no-history", "backup").stdout, "failed\n")
         self.zkq("wait", "backup")
-        self.assertIn(HINT, self.zkq("retry", "--dry-run", "backup").stderr)
+        self.assertIn("does not apply to the latest task", self.zkq("retry", "backup", code=65).stderr)
+        for line in "submit --after=backup true", "submit --receive=report true":
+            self.assertIn("only in the history", self.zkq(*line.split(), code=1).stderr, line)
         self.assertIn(HINT, self.zkq("status", "--outcome", "gone", code=1).stderr)
         self.assertEqual(self.zkq("status", "--outcome", "--history", "gone").stdout, "success\n")
         self.check("status --since=30d gone", later[2:])
@@ -137,6 +139,16 @@ class Search(Case):
         self.store.terminate()
         self.assertEqual(self.zkq("status", "--outcome", "backup", code=69).stdout, "")
         self.assertRegex(self.zkq("status", "backup").stderr, "warning: .*cannot read the history")
+        self.assertIn("backup: give the id", self.zkq("retry", "backup", code=69).stderr)
+
+    def test_retry_by_name_if_the_later_records_have_other_names(self):
+        failed = self.run_task("--name=backup", "false")
+        later = self.run_task("true")
+        self.dispatcher.terminate()
+        self.remove(later)
+        done = self.zkq("retry", "--dry-run", "backup")
+        self.assertIn(failed, done.stdout)
+        self.assertNotIn(HINT, done.stderr)
 
     def test_schedule_without_runs(self):
         """The schedule has been removed and set again, so its table is empty."""
@@ -162,17 +174,19 @@ class Search(Case):
             self.zkq("cron", "pause", name, "--queue=plain")
         self.zkq("cron", "run", "--wait", "--queue=plain", "load")
         self.cluster.wait(lambda: self.cluster.record("/zkq/queues/kept/done"), DEADLINE_S, "the first horizon")
-        later = self.run_task("true")
+        later = self.run_task("--name=in-plain", "true")
         self.dispatcher.terminate()
         statuses = {
             line: self.zkq(*line.split(), code=None).returncode for line in ("logs --failed load", "logs unused")
         }
         self.remove(later)
+        self.check("status in-plain", [later])
+        self.assertIn("only in the history", self.zkq("submit", "--after=in-plain", "true", code=1).stderr)
         self.store.terminate()
 
         for line, status in statuses.items():
             self.zkq(*line.split(), code=status)
-        self.assertIn(HINT, self.zkq("status", "--outcome", "in-plain").stderr)
+        self.assertRegex(self.zkq("status", "--outcome", "in-plain").stderr, "warning: .*cannot read the history")
         for command in ["status", "--outcome"], ["get"]:
             self.assertIn("add --no-history", self.zkq(*command, "in-kept", code=69).stderr)
         self.assertRegex(self.zkq("show", "in-kept", code=69).stderr, "add -Q .* --no-history")
