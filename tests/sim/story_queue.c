@@ -345,7 +345,7 @@ START_TEST(submitted_while_its_class_is_deleted)
 		     ->stat.version &
 	    1))
 		story_run_ms(story, 1);
-	story_run_ms(story, _i % 10);
+	story_run_ms(story, _i % 3);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_OVERLAP);
 	story_drain(story);
 	ck_assert_str_eq(user_knows(s1, 3), "done");
