@@ -195,9 +195,9 @@ class Opening:
         self.assertEqual(self.read_json("show", run + "/plain")["items"][0]["result"], "waited\n")
         # A run with another comment has done the same work.
         self.assertIn(run, self.zkq("retry", failed, code=1).stderr)
-        exported = self.zkq("cron", "export", "--queue=default", "--force").stdout
+        self.zkq("cron", "export", "--queue=default", "exported.yaml")
         for line in "job-time-limit: 1h", "orphans: kill", "chdir: '~'":
-            self.assertIn(line, exported)
+            self.assertIn(line, self.user.read("exported.yaml"))
 
     def check_series(self):
         """A backfill finds nothing to do, although the table has dropped the first times of the day."""
