@@ -45,12 +45,11 @@ history_use_allow_displaced(json_t *request)
 }
 
 void
-history_use_allow_later(json_t *request, bool is_optional)
+history_use_allow_later(json_t *request)
 {
 	if (history_use.always || history_use.never)
 		return;
-	put_string(request, "auto_history",
-	    is_optional || history_use.automatic == SEARCH_OR_WARN ? "optional" : "required");
+	put_string(request, "auto_history", history_use.automatic == SEARCH_OR_WARN ? "optional" : "required");
 }
 
 void

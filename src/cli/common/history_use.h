@@ -43,9 +43,9 @@ void history_use_allow(json_t *request);
 void history_use_allow_displaced(json_t *request);
 /*
  * Lets a request search the history for a later task of a name that has a task in ZooKeeper. Commands that change tasks
- * search too, because they would otherwise act on an outdated task. is_optional makes an unreadable history a warning.
+ * search too, because they would otherwise act on an outdated task.
  */
-void history_use_allow_later(json_t *request, bool is_optional);
+void history_use_allow_later(json_t *request);
 /* Prints how to do without the store, after this request has failed to search the history for the name word. */
 void history_use_advise(const json_t *request, const char *word);
 /*

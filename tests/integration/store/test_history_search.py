@@ -177,7 +177,8 @@ class Search(Case):
         later = self.run_task("--name=in-plain", "true")
         self.dispatcher.terminate()
         statuses = {
-            line: self.zkq(*line.split(), code=None).returncode for line in ("logs --failed load", "logs unused")
+            line: self.zkq(*line.split(), code=None).returncode
+            for line in ("logs -Q plain --failed load", "logs unused")
         }
         self.remove(later)
         self.check("status in-plain", [later])
@@ -186,7 +187,8 @@ class Search(Case):
 
         for line, status in statuses.items():
             self.zkq(*line.split(), code=status)
-        self.assertRegex(self.zkq("status", "--outcome", "in-plain").stderr, "warning: .*cannot read the history")
+        self.assertEqual(self.zkq("status", "--outcome", "in-plain", code=69).stdout, "")
+        self.assertEqual(self.zkq("status", "--outcome", "--no-history", "in-plain").stdout, "success\n")
         for command in ["status", "--outcome"], ["get"]:
             self.assertIn("add --no-history", self.zkq(*command, "in-kept", code=69).stderr)
         self.assertRegex(self.zkq("show", "in-kept", code=69).stderr, "add -Q .* --no-history")
