@@ -21,7 +21,6 @@
 #include "lib/methods/schedule/record.h"
 #include "zk/pin_set.h"
 
-#define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
 #define PROGRESS_MS 100
 #define OUTSTANDING_MAX 400
 
@@ -473,24 +472,16 @@ acl_sweep_run_pass(struct sweep *sweep)
 }
 
 int
-acl_sweep_wait_for_tokens(struct sweep *sweep)
+acl_sweep_check_tokens(struct sweep *sweep)
 {
-	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS;
 	const int64_t znodes = sweep->znodes;
 	const int64_t foreign_znodes = sweep->foreign_znodes;
-	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && sweep->pass != PASS_FINAL) {
-		error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS);
-		if (error != ZKQ_OK)
-			return error;
-		if (link_now_ms() >= deadline_ms)
-			sweep->pass = PASS_FINAL;
-		EACH_ITEM (old_token, sweep->old_tokens)
-			add_path(sweep, xstrdup(json_string_value(old_token)));
-		error = process_paths(sweep);
-		sweep->znodes = znodes;
-		sweep->foreign_znodes = foreign_znodes;
-	}
+	EACH_ITEM (old_token, sweep->old_tokens)
+		add_path(sweep, xstrdup(json_string_value(old_token)));
+	const int error = process_paths(sweep);
+
+	sweep->znodes = znodes;
+	sweep->foreign_znodes = foreign_znodes;
 	return error;
 }

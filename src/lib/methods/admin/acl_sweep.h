@@ -62,5 +62,5 @@ void acl_sweep_make_acl(const struct sweep *sweep, enum node_kind kind, const ch
     const struct znode_stat *stat, struct sealed_acl *acl);
 /* Visits every znode once, and gives it the ACL for sweep->keys. */
 int acl_sweep_run_pass(struct sweep *sweep);
-/* Waits until each connected worker has published a new output token. The others are counted as refused. */
-int acl_sweep_wait_for_tokens(struct sweep *sweep);
+/* Visits the znodes in sweep->old_tokens again, and leaves those there that have not been replaced. */
+int acl_sweep_check_tokens(struct sweep *sweep);

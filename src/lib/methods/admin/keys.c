@@ -29,6 +29,8 @@
 #include "lib/methods/admin/key_root.h"
 #include "lib/methods/admin/known_bugs.h"
 
+#define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
+
 int
 keys_seal_root(struct zkq_call *call)
 {
@@ -107,6 +109,31 @@ prune_pins(struct sweep *sweep)
 	return error;
 }
 
+/*
+ * The final pass sets the ACLs of the tokens that remain. Like any pass, it is repeated if another administrator has
+ * changed a key meanwhile, or it could admit a key again that has just been revoked.
+ */
+static int
+wait_for_tokens(struct sweep *sweep)
+{
+	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && json_array_size(sweep->old_tokens)) {
+		bool keys_changed = false;
+
+		error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS);
+		if (error == ZKQ_OK)
+			error = key_root_refresh(sweep, &keys_changed);
+		if (error != ZKQ_OK || (sweep->pass == PASS_FINAL && !keys_changed))
+			break;
+		if (link_now_ms() >= deadline_ms)
+			sweep->pass = PASS_FINAL;
+		error = acl_sweep_check_tokens(sweep);
+	}
+	return error;
+}
+
 static int
 finish_sweep(struct sweep *sweep)
 {
@@ -116,7 +143,7 @@ finish_sweep(struct sweep *sweep)
 	sweep->pass = PASS_ORDINARY;
 	if (error != ZKQ_OK)
 		return error;
-	return acl_sweep_wait_for_tokens(sweep);
+	return wait_for_tokens(sweep);
 }
 
 /* Removes the placeholder of a removed worker key, unless a znode that may have been created with that key remains. */
