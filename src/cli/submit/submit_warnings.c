@@ -28,9 +28,7 @@ submit_warn_if_failed(const json_t *item)
 	char state[32], buffer[TASK_TEXT_SIZE];
 
 	if (get_bool(item, "existed") && !get_string(item, "state"))
-		cli_message(
-		    "%s: cannot read the state of the earlier task with this idempotency key; see 'zkq show %s'", id,
-		    id);
+		cli_message("%s: an earlier task has this idempotency key; for its state, see 'zkq show %s'", id, id);
 	if (!result)
 		return;
 
