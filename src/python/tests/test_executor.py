@@ -704,6 +704,25 @@ def test_seeded_numbers_do_not_depend_on_the_batches(script):
     assert script(source).communicate() == ("", "")
 
 
+def test_generators_inside_enclosed_variables_differ_between_calls(script):
+    source = """
+        import random, types, zkq
+        def main():
+            model, options = types.SimpleNamespace(noise=random.Random(1)), {"noise": random.Random(2)}
+            enclosed, chosen = random.Random(3), [random.Random(4)]
+            helper = lambda: enclosed.random()
+            draw = lambda _: (model.noise.random(), options["noise"].random(), helper(), chosen[0].random())
+            def run(chunksize):
+                with zkq.Executor() as executor:
+                    return list(zip(*executor.map(draw, range(4), chunksize=chunksize)))
+            *columns, listed = run(1)
+            assert columns == run(4)[:3] and len(set(sum(columns, ()))) == 12
+            assert set(listed) == {chosen[0].random()}
+        main()
+        """
+    assert script(source).communicate() == ("", "")
+
+
 def test_local_definitions_share_objects_with_the_script(script):
     """A process pool cannot send these functions, so the reference is a local call."""
     source = """

@@ -80,9 +80,8 @@ class Streams:
         self._add([*_list_global(), *self._find([*values, *self._list_variables(sys.modules)])])
 
     def set_closure(self, values: Iterable[Any]) -> None:
-        """Use the generators among these values until another function is loaded. Each load has new copies."""
-        kinds = _list_kinds()
-        found = [value for value in values if issubclass(type(value), kinds) and id(value) not in self._origins]
+        """Use the generators in these values until another function is loaded. Each load has new copies."""
+        found = [generator for generator in self._find(list(values)) if id(generator) not in self._origins]
         self._enclosed = [(generator, _draw_origin(generator)) for generator in found]
 
     def begin_call(self, number: Number) -> None:
