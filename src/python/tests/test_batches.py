@@ -11,6 +11,7 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 import time
 import tracemalloc
 
@@ -124,6 +125,30 @@ def test_crash_fails_only_its_call(together):
     (before, guilty, after), count_runs = together(lambda: 1, lambda: os.kill(os.getpid(), 9), lambda: 3)
     assert (before.result(), after.result(), guilty.exception().task.exit_code) == (1, 3, -9)
     assert count_runs() == [1, 2, 1]
+
+
+def test_call_runs_again_if_a_crash_has_killed_its_thread(together, tmp_path):
+    def write():
+        threading.main_thread().join()
+        (tmp_path / "late").touch()
+
+    calls = lambda: 1, lambda: threading.Thread(target=write).start(), lambda: os._exit(9)
+    (before, threaded, guilty), count_runs = together(*calls)
+    assert (before.result(), threaded.result(), guilty.exception().task.exit_code) == (1, None, 9)
+    assert (tmp_path / "late").exists() and count_runs() == [1, 2, 2]
+
+
+@pytest.mark.slow
+def test_overrun_neither_delivers_nor_repeats_a_call_with_a_thread(together, tmp_path):
+    def wait():
+        while not (tmp_path / "go").exists():
+            time.sleep(0.05)
+
+    calls = lambda: threading.Thread(target=wait).start(), wait, lambda: 3
+    (threaded, slow, last), count_runs = together(*calls, budget_s=1)
+    assert last.result(60) == 3 and not threaded.done()
+    (tmp_path / "go").touch()
+    assert (threaded.result(60), slow.result(60), count_runs()) == (None, None, [1, 1, 1])
 
 
 @pytest.mark.slow

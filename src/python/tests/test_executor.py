@@ -133,6 +133,35 @@ def test_endless_thread_fails_its_call(plain, monkeypatch):
     assert future.task.wait().state == "failed"
 
 
+def test_crash_during_the_wait_for_threads_fails_the_call(plain):
+    def crash():
+        threading.main_thread().join()
+        os._exit(9)
+
+    with pytest.raises(zkq.TaskFailed, match="exit code 9"):
+        plain.submit(lambda: threading.Thread(target=crash).start()).result(60)
+
+
+@pytest.mark.parametrize("kind", ["handler", "process"])
+def test_files_that_are_written_during_the_exit(cluster, kind):
+    def write():
+        time.sleep(0.5)
+        with open("late", "w") as file:
+            file.write("written")
+
+    def start():
+        import atexit
+        import multiprocessing
+
+        if kind == "handler":
+            atexit.register(write)
+        else:
+            multiprocessing.get_context("fork").Process(target=write).start()
+
+    with pytest.raises(zkq.RemoteError, match="left files .*: late;.*to fetch them: zkq run"):
+        zkq.Executor().submit(start).result(60)
+
+
 def test_idle_process_pool_does_not_outlast_its_call(plain):
     def use_pool():
         sys.pool = concurrent.futures.ProcessPoolExecutor(1)
@@ -711,6 +740,10 @@ def test_generators_inside_enclosed_variables_differ_between_calls(script):
             model, options = types.SimpleNamespace(noise=random.Random(1)), {"noise": random.Random(2)}
             enclosed, chosen = random.Random(3), [random.Random(4)]
             helper = lambda: enclosed.random()
+            def draw_default(_, noise=random.Random(5)):
+                return noise.random()
+            with zkq.Executor() as executor:
+                assert len(set(executor.map(draw_default, range(4), chunksize=2))) == 4
             draw = lambda _: (model.noise.random(), options["noise"].random(), helper(), chosen[0].random())
             def run(chunksize):
                 with zkq.Executor() as executor:

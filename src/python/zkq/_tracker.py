@@ -495,7 +495,8 @@ class Tracker:
         if overrun and task.id in self._live:
             count, outcome = overrun
             self._deliver(batch, task, outcome)
-            self._hold_back(batch.list_open(slice(len(outcome.calls))) + batch.list_open(slice(count + 1, None)))
+            to_retry = [call for call in batch.list_open(slice(len(outcome.calls))) if call.alone]
+            self._hold_back(to_retry + batch.list_open(slice(count + 1, None)))
             self._apply_cancellations(batch)
 
     async def _complete(self, batch: Batch, item: Json, was_cancelled: bool) -> None:
@@ -555,6 +556,13 @@ class Tracker:
             call.task._output, call.task._offsets = report["output"], ()
             if report["failure"] and is_shared and self._settings.task.get("retries"):
                 call.alone, call.attempts = True, 1
+            elif error is None and report["has_threads"] and not last:
+                if batch.state is not State.ENDED:
+                    continue  # this is an overrun, and the threads may still be killed
+                if is_shared and task.state in CRASHED:
+                    call.alone = True
+                else:
+                    self._fail([call], make_failure(task))
             elif error is None and task.info.get("reason_code") == "ReturnFailed":
                 self._fail([call], make_failure(task))
             else:
