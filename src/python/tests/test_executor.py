@@ -162,6 +162,25 @@ def test_files_that_are_written_during_the_exit(cluster, kind):
         zkq.Executor().submit(start).result(60)
 
 
+@pytest.mark.parametrize("options", [{}, {"exclude": "*"}, {"returns": "./d"}, {"returns": "*.log"}])
+def test_files_of_a_background_process_are_kept(cluster, options):
+    def start():
+        import subprocess
+
+        script = "while kill -0 $PPID; do sleep 0.05; done; mkdir d __pycache__; echo data | tee d/a.log __pycache__/b"
+        subprocess.Popen(script, shell=True)
+
+    with zkq.Executor(**options) as executor:
+        future = executor.submit(start)
+        if options in ({}, {"returns": "*.log"}):
+            with pytest.raises(zkq.RemoteError, match="left files .*: d/a.log;"):
+                future.result(60)
+            with open(future.task.left_files["directory"] + "/d/a.log") as file:
+                assert file.read() == "data\n"
+        else:
+            assert future.result(60) is None and not future.task.left_files
+
+
 def test_idle_process_pool_does_not_outlast_its_call(plain):
     def use_pool():
         sys.pool = concurrent.futures.ProcessPoolExecutor(1)

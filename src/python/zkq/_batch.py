@@ -188,6 +188,8 @@ class Settings:
         self.task["lineage"] = {"calls": True}  # see "Left files" in PROTOCOL.md
         self.returns, self._exclude = task.get("return", []), exclude
         self.unwanted = exclude + self.returns  # patterns of the local files that calls are not meant to find
+        if exclude:
+            self.task["excluded"] = exclude  # for the files that only the worker can find
         self.task["return"] = [*self.returns, _runner.VALUES_FILE]
         if max_workers:
             self.task["limits"] = {**task.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}

@@ -144,7 +144,8 @@ def reject_incomplete_calls(task: Task, outcome: Outcome, bundle: Bundle, unwant
 def reject_calls_with_left_files(task: Task, outcome: Outcome) -> None:
     """Fail the calls that have left files, unless they have failed anyway. See LeftFiles in _runner.py."""
     searches = [report["left"] for report, _, _ in outcome.calls] + [(outcome.last or {}).get("left")]
-    if task.left_files and not any(searches):  # they were still empty, and the process has flushed them on its exit
+    # These were written by the exit of the process or after it. After a crash, they belong to an unfinished call.
+    if task.left_files and outcome.last and not any(searches):
         searches = [None] * len(outcome.calls) + [task.left_files.get("names")]
     start = 0
     for end, names in enumerate(searches, 1):

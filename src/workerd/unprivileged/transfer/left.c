@@ -26,7 +26,8 @@ struct search {
 	const struct manifest *given;
 	json_t *excluded;
 	dev_t device;
-	bool removes; /* the ignored entries */
+	bool removes;                 /* the ignored entries */
+	const struct timespec *since; /* if set, files that have changed since then move to LEFT_BY_CALLS */
 	struct left_report *report;
 };
 
@@ -64,6 +65,25 @@ is_sent_script(const struct search *search, const char *path)
 	const struct manifest_entry *entry = manifest_find(search->given, path);
 
 	return strcmp(path, search->script) == 0 || (entry && entry->type != ENTRY_DIRECTORY);
+}
+
+/* A file with further links has been collected already, or is shared with other tasks, which change its ctime. */
+static void
+collect_if_late(const struct search *search, int parent, const char *name, const char *path, const struct stat *file)
+{
+	const struct timespec *changed = &file->st_ctim, *since = search->since;
+
+	if (file->st_nlink > 1 || changed->tv_sec < since->tv_sec ||
+	    (changed->tv_sec == since->tv_sec && changed->tv_nsec < since->tv_nsec))
+		return;
+	char *target = xasprintf("%s/" LEFT_BY_CALLS "/%s", search->top, path);
+
+	for (char *slash = target + strlen(search->top); (slash = strchr(slash + 1, '/')); *slash = '/') {
+		*slash = '\0';
+		mkdir(target, S_IRWXU);
+	}
+	renameat(parent, name, AT_FDCWD, target);
+	free(target);
 }
 
 static void search_entry(struct search *search, int parent, const char *name, const char *path, int depth);
@@ -107,7 +127,9 @@ search_entry(struct search *search, int parent, const char *name, const char *pa
 		search->device = file.st_dev;
 	search->report->inodes++;
 	search->report->bytes += (uint64_t)file.st_blocks * 512;
-	if (S_ISREG(file.st_mode) && file.st_size > 0)
+	if (S_ISREG(file.st_mode) && file.st_size > 0 && search->since)
+		collect_if_late(search, parent, name, path, &file);
+	else if (S_ISREG(file.st_mode) && file.st_size > 0)
 		add_name(search->report, path);
 	if (!S_ISDIR(file.st_mode) || file.st_dev != search->device)
 		return;
@@ -139,11 +161,39 @@ left_find(const char *directory, const char *script, const struct manifest *give
 	free(search.script);
 }
 
+/* The executor cannot see the files that background processes write after it has ended. */
+static void
+collect_late_files(const char *directory, char *const *returned, char *const *excluded)
+{
+	char *values = xasprintf("%s/" VALUES_OF_CALLS, directory);
+	json_auto_t *ignored = json_pack("[s]", "__pycache__");
+	struct stat file;
+
+	for (; *returned; returned++) {
+		char *pattern = path_normalize(*returned);
+
+		add_value(ignored, json_sprintf("/%s", *pattern ? pattern : "*"));
+		free(pattern);
+	}
+	for (; *excluded; excluded++)
+		add_string(ignored, *excluded);
+	if (stat(values, &file) == 0)
+		search_entry(&(struct search){ .top = directory,
+				 .script = (char[]){ LEFT_BY_CALLS },
+				 .given = &(struct manifest){ 0 },
+				 .excluded = ignored,
+				 .since = &file.st_ctim,
+				 .report = &(struct left_report){ 0 } },
+		    AT_FDCWD, directory, "", 0);
+	free(values);
+}
+
 void
-left_find_of_calls(const char *directory, struct left_report *report)
+left_find_of_calls(const char *directory, char *const *returned, char *const *excluded, struct left_report *report)
 {
 	char *collected = xasprintf("%s/" LEFT_BY_CALLS, directory);
 
+	collect_late_files(directory, returned, excluded);
 	left_find(collected, "", &(struct manifest){ 0 }, (char *const[]){ NULL }, report);
 	free(collected);
 	if (report->count == 0)

@@ -14,5 +14,9 @@
  */
 void left_find(const char *directory, const char *script, const struct manifest *given, char *const *excluded,
     struct left_report *report);
-/* Likewise, but ignores everything outside the subdirectory LEFT_BY_CALLS. The names are relative to that. */
-void left_find_of_calls(const char *directory, struct left_report *report);
+/*
+ * Likewise, but ignores everything outside the subdirectory LEFT_BY_CALLS. The names are relative to that. First moves
+ * the files there that are newer than VALUES_OF_CALLS, unless one of the NULL-terminated lists of patterns covers them.
+ */
+void left_find_of_calls(const char *directory, char *const *returned, char *const *excluded,
+    struct left_report *report);
