@@ -181,6 +181,21 @@ START_TEST(ordinary_exit_codes_count_after_a_success_elsewhere)
 }
 END_TEST
 
+START_TEST(success_counts_while_its_worker_is_busy)
+{
+	begin();
+	conf->broken = "w1";
+	conf->broken_exit = 1;
+	user_submit_fields(user, 1, false, "\"on\":\"w2\"");
+	story_drain(story);
+	occupy_w2();
+	submit(_i, 40, "0");
+	story_run_ms(story, 10000);
+	ck_assert_int_le(count_starts("w1"), 10);
+	story_end(story);
+}
+END_TEST
+
 /* The exception of a Python call. */
 START_TEST(exit_code_65_never_counts)
 {
@@ -352,6 +367,7 @@ story_health(void)
 	tcase_add_loop_test(tcase, abnormal_ends_count_at_once, 0, 4 * WAYS);
 	tcase_add_loop_test(tcase, unrelated_tasks_are_not_held_back, 0, 2 * WAYS);
 	tcase_add_loop_test(tcase, ordinary_exit_codes_count_after_a_success_elsewhere, 0, WAYS);
+	tcase_add_loop_test(tcase, success_counts_while_its_worker_is_busy, SINGLE_TASKS, JOB);
 	tcase_add_loop_test(tcase, exit_code_65_never_counts, 0, 2);
 	tcase_add_test(tcase, tasks_that_also_fail_elsewhere_do_not_wait);
 	tcase_add_loop_test(tcase, different_commands_are_counted_separately, 0, JOB);

@@ -465,7 +465,8 @@ story_spill(void)
 	Suite *suite = suite_create("spill");
 	TCase *tcase = tcase_create("spill");
 	const char *seed = getenv("ZKQ_SPILL_SEED"), *runs = getenv("ZKQ_SPILL_RUNS");
-	const int first = seed ? atoi(seed) : 1;
+	/* The two default seeds include one in which the tree fills while no store records it. */
+	const int first = seed ? atoi(seed) : 2;
 	int count = test_all() ? 40 : 2;
 
 	if (seed)

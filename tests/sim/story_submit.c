@@ -335,7 +335,7 @@ END_TEST
 
 /*
  * An import restores tasks to a deleted segment whose results still exist and are stamped. The segment ends normally,
- * and its results are kept.
+ * and its results are kept, although their queue would not wait for records of them.
  */
 START_TEST(import_into_a_segment_with_stamped_results)
 {
@@ -343,6 +343,7 @@ START_TEST(import_into_a_segment_with_stamped_results)
 	conf.segment_size = 2;
 	struct story *story = story_begin(&conf);
 
+	person_configure(story_cluster(story), "default", "{\"v\":1,\"keep_history\":0}");
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 5 * SECOND_US;
 	for (int i = 0; i < 3; i++) {
 		user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
