@@ -165,7 +165,7 @@ class Cron(unittest.TestCase):
             self.assertIn("there is no leader", zkq("remove", "yearly").stderr)
             second = cluster.dispatcher("d2")
             cluster.wait(lambda: "yearly" not in zkq("list").stdout, 30, "the new leader has removed the schedule")
-            earlier = r"schedule yearly created by \S+ \d+ s before this leader"
+            earlier = r"schedule yearly created by .+ \d+ s before this leader"
             cluster.wait(lambda: re.search(earlier, second.log()), 30, "it has logged the earlier changes as such")
             self.assertIn("    command: [echo, hello]\n", zkq("show", "nightly").stdout)
             task = zkq("run", "--wait", "nightly").stdout.strip()

@@ -213,7 +213,7 @@ class Input(unittest.TestCase):
         zkq("cron", "run", "--wait", "partial")
 
     def test_file_that_changes_is_refused(self):
-        self.create("data", 33 * MIB)  # four pieces are read before the first is sent
+        self.create("data", 73 * MIB)  # more than is read before the first piece must have been stored
         self.store.suspend()
         try:
             process = subprocess.Popen(
@@ -225,7 +225,7 @@ class Input(unittest.TestCase):
                 env=self.cluster.environment,
             )
             self.cluster.wait(lambda: is_uploading(process.pid), 60, "the upload begins")
-            self.create("data", 33 * MIB)
+            self.create("data", 73 * MIB)
         finally:
             self.store.signal(signal.SIGCONT)
         self.assertIn("data changed while it was being read", process.communicate(timeout=120)[1])
