@@ -88,6 +88,7 @@ csv_input_read(struct line_input *line, char separator, const struct csv_handler
 		out_of_memory();
 	csv_set_delim(&reading.parser, (unsigned char)separator);
 	csv_set_space_func(&reading.parser, is_trimmed);
+	csv_set_blk_size(&reading.parser, 64 << 10); /* by default, a long cell grows by 128 bytes at a time */
 
 	while (code == EXIT_OK && line_reader_next(line, &code) > 0)
 		code = parse_line(&reading);
