@@ -343,7 +343,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		 */
 		if (sweep->pass != PASS_FINAL && !sweep->dry_run)
 			return;
-		if (sweep->pass == PASS_FINAL)
+		if (sweep->pass == PASS_FINAL && !sweep->repeats_tokens)
 			report_old_token(sweep, path, &node);
 	}
 

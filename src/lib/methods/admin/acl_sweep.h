@@ -43,6 +43,7 @@ struct sweep {
 	int64_t skipped;        /* znodes that we may not change, but that only cause a warning */
 	int64_t assignments;    /* assignment znodes that are limited to one queue, that of "only" */
 	json_t *old_tokens;     /* the paths of the output tokens that workers have yet to replace */
+	bool repeats_tokens;    /* an earlier final pass has reported those */
 	int64_t changed;        /* ACLs, in all passes */
 	json_t *reported;       /* has a member for the path of each finding */
 	json_t *schedules;      /* during a pass: the mzxid of each schedule to recreate, by path */

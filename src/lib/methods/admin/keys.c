@@ -118,6 +118,7 @@ wait_for_tokens(struct sweep *sweep)
 {
 	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS;
 	int error = ZKQ_OK;
+	int final_passes = 0;
 
 	while (error == ZKQ_OK && json_array_size(sweep->old_tokens)) {
 		bool keys_changed = false;
@@ -129,6 +130,9 @@ wait_for_tokens(struct sweep *sweep)
 			break;
 		if (link_now_ms() >= deadline_ms)
 			sweep->pass = PASS_FINAL;
+		if (sweep->pass == PASS_FINAL && ++final_passes > PASSES_MAX)
+			return ZKQ_EBUSY;
+		sweep->repeats_tokens = final_passes > 1;
 		error = acl_sweep_check_tokens(sweep);
 	}
 	return error;
