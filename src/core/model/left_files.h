@@ -16,7 +16,7 @@
 #define LEFT_UNSEARCHED "." /* the only name if the scratch directory could not be searched */
 /* The directory in the scratch directory in which the Python executor collects the files that its calls have left. */
 #define LEFT_BY_CALLS ".zkq-left"
-#define VALUES_OF_CALLS "zkq-values" /* the executor writes this file last, after its own search */
+#define VALUES_OF_CALLS "zkq-values" /* its mtime is the start of the last search by the executor */
 
 /* A part of a result. The strings are borrowed UTF-8. */
 struct left_files {

@@ -5,6 +5,8 @@ import concurrent.futures
 import importlib
 import itertools
 import os
+import pathlib
+import pickle
 import sys
 import threading
 import time
@@ -179,6 +181,45 @@ def test_files_of_a_background_process_are_kept(cluster, options):
                 assert file.read() == "data\n"
         else:
             assert future.result(60) is None and not future.task.left_files
+
+
+@pytest.mark.parametrize(
+    "script, name",
+    [
+        ("echo data > a; ln a b", "a"),
+        ("mkdir d; echo data > d/a; chmod 500 d", "d/a"),
+        ("mkdir -p .zkq-left/a/b; echo data > a", "../a"),
+    ],
+)
+def test_late_file_is_kept_although_it_is_hard_to_move(plain, script, name):
+    def start():
+        import subprocess
+
+        subprocess.Popen("while kill -0 $PPID; do sleep 0.05; done; " + script, shell=True)
+
+    future = plain.submit(start)
+    with pytest.raises(zkq.RemoteError, match="left files"):
+        future.result(60)
+    with open(future.task.left_files["directory"] + "/" + name) as file:
+        assert file.read() == "data\n"
+
+
+def test_file_that_appears_just_after_the_last_search_is_kept(plain):
+    def start():
+        dumps, later = pickle.dumps, []
+
+        def write_during_last_report(report, *arguments):
+            if isinstance(report, dict) and report.get("last") and not later:
+                later.append(pathlib.Path("late"))
+                later[0].write_text("data")
+                while later[0].stat().st_ctime_ns >= os.stat("zkq-values").st_ctime_ns:
+                    os.utime("zkq-values")
+            return dumps(report, *arguments)
+
+        pickle.dumps = write_during_last_report
+
+    with pytest.raises(zkq.RemoteError, match="left files .*: late;"):
+        plain.submit(start).result(60)
 
 
 def test_idle_process_pool_does_not_outlast_its_call(plain):

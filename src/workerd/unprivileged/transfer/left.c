@@ -67,22 +67,40 @@ is_sent_script(const struct search *search, const char *path)
 	return strcmp(path, search->script) == 0 || (entry && entry->type != ENTRY_DIRECTORY);
 }
 
-/* A file with further links has been collected already, or is shared with other tasks, which change its ctime. */
-static void
-collect_if_late(const struct search *search, int parent, const char *name, const char *path, const struct stat *file)
+static bool
+is_before(const struct timespec *time, const struct timespec *other)
 {
-	const struct timespec *changed = &file->st_ctim, *since = search->since;
+	return time->tv_sec < other->tv_sec || (time->tv_sec == other->tv_sec && time->tv_nsec < other->tv_nsec);
+}
 
-	if (file->st_nlink > 1 || changed->tv_sec < since->tv_sec ||
-	    (changed->tv_sec == since->tv_sec && changed->tv_nsec < since->tv_nsec))
-		return;
+/*
+ * A file with further links may be shared with other tasks, which change its ctime. Its mtime then decides, unless
+ * that comes from a client whose clock is ahead.
+ */
+static bool
+is_late(const struct stat *file, const struct timespec *since)
+{
+	if (file->st_nlink == 1)
+		return !is_before(&file->st_ctim, since);
+	return !is_before(&file->st_mtim, since) && !is_before(&file->st_ctim, &file->st_mtim);
+}
+
+/* Moves a file to LEFT_BY_CALLS. If that fails, reports it with its path from there. */
+static void
+collect_file(const struct search *search, int parent, const char *name, const char *path)
+{
 	char *target = xasprintf("%s/" LEFT_BY_CALLS "/%s", search->top, path);
 
 	for (char *slash = target + strlen(search->top); (slash = strchr(slash + 1, '/')); *slash = '/') {
 		*slash = '\0';
-		mkdir(target, S_IRWXU);
+		mkdir(target, S_IRWXU); /* renameat() fails if this has */
 	}
-	renameat(parent, name, AT_FDCWD, target);
+	if (renameat(parent, name, AT_FDCWD, target) != 0) {
+		char *outside = xasprintf("../%s", path);
+
+		add_name(search->report, outside);
+		free(outside);
+	}
 	free(target);
 }
 
@@ -127,14 +145,18 @@ search_entry(struct search *search, int parent, const char *name, const char *pa
 		search->device = file.st_dev;
 	search->report->inodes++;
 	search->report->bytes += (uint64_t)file.st_blocks * 512;
-	if (S_ISREG(file.st_mode) && file.st_size > 0 && search->since)
-		collect_if_late(search, parent, name, path, &file);
-	else if (S_ISREG(file.st_mode) && file.st_size > 0)
-		add_name(search->report, path);
+	if (S_ISREG(file.st_mode) && file.st_size > 0) {
+		if (!search->since)
+			add_name(search->report, path);
+		else if (is_late(&file, search->since))
+			collect_file(search, parent, name, path);
+	}
 	if (!S_ISDIR(file.st_mode) || file.st_dev != search->device)
 		return;
-	if ((file.st_mode & (S_IRUSR | S_IXUSR)) != (S_IRUSR | S_IXUSR))
-		(void)!fchmodat(parent, name, (file.st_mode & ALLPERMS) | S_IRUSR | S_IXUSR, 0);
+	const mode_t needed = search->since ? S_IRWXU : S_IRUSR | S_IXUSR;
+
+	if ((file.st_mode & needed) != needed)
+		(void)!fchmodat(parent, name, (file.st_mode & ALLPERMS) | needed, 0);
 	if (!search_directory(search, parent, name, path, depth))
 		add_name(search->report, path[0] ? path : LEFT_UNSEARCHED);
 }
@@ -161,9 +183,12 @@ left_find(const char *directory, const char *script, const struct manifest *give
 	free(search.script);
 }
 
-/* The executor cannot see the files that background processes write after it has ended. */
+/*
+ * The executor cannot see the files that background processes write after it has ended. The report gets those that
+ * cannot be moved, and the directories that cannot be searched.
+ */
 static void
-collect_late_files(const char *directory, char *const *returned, char *const *excluded)
+collect_late_files(const char *directory, char *const *returned, char *const *excluded, struct left_report *report)
 {
 	char *values = xasprintf("%s/" VALUES_OF_CALLS, directory);
 	json_auto_t *ignored = json_pack("[s]", "__pycache__");
@@ -182,8 +207,8 @@ collect_late_files(const char *directory, char *const *returned, char *const *ex
 				 .script = (char[]){ LEFT_BY_CALLS },
 				 .given = &(struct manifest){ 0 },
 				 .excluded = ignored,
-				 .since = &file.st_ctim,
-				 .report = &(struct left_report){ 0 } },
+				 .since = &file.st_mtim,
+				 .report = report },
 		    AT_FDCWD, directory, "", 0);
 	free(values);
 }
@@ -191,9 +216,14 @@ collect_late_files(const char *directory, char *const *returned, char *const *ex
 void
 left_find_of_calls(const char *directory, char *const *returned, char *const *excluded, struct left_report *report)
 {
+	collect_late_files(directory, returned, excluded, report);
+	if (report->count > 0) {
+		chmod(directory, S_IRWXU);
+		return;
+	}
 	char *collected = xasprintf("%s/" LEFT_BY_CALLS, directory);
 
-	collect_late_files(directory, returned, excluded);
+	memset(report, 0, sizeof *report);
 	left_find(collected, "", &(struct manifest){ 0 }, (char *const[]){ NULL }, report);
 	free(collected);
 	if (report->count == 0)

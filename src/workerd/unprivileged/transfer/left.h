@@ -17,6 +17,7 @@ void left_find(const char *directory, const char *script, const struct manifest 
 /*
  * Likewise, but ignores everything outside the subdirectory LEFT_BY_CALLS. The names are relative to that. First moves
  * the files there that are newer than VALUES_OF_CALLS, unless one of the NULL-terminated lists of patterns covers them.
+ * If one cannot be moved, reports only such files, and removes nothing.
  */
 void left_find_of_calls(const char *directory, char *const *returned, char *const *excluded,
     struct left_report *report);
