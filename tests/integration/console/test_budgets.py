@@ -5,6 +5,7 @@ They bound the load on the servers. tests/bench/timings.py reports the size and 
 """
 import itertools
 import json
+import pathlib
 import re
 import time
 import unittest
@@ -120,21 +121,27 @@ class Budgets(unittest.TestCase):
 
     @stories.slow
     def test_tab_memory(self):
-        """A tab that follows endless output keeps a bounded number of lines and elements."""
+        """A tab that follows long output keeps a bounded number of lines and elements."""
 
         def fill(cluster):
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
-            return cluster.submit("--shell", "while :; do seq -f '%0100g' 200; sleep 0.1; done")[0]
+            script = """emit() { for _ in $(seq $(($1 / 200))); do seq -f %0100g 200; sleep 0.1; done; }
+                await() { until [ -e "$1" ]; do sleep 0.1; done; }
+                emit 200; await "$0/15000"; emit 14800; await "$0/75000"; emit 60000; await "$0/never"
+            """
+            return cluster.submit("--", "sh", "-c", script, cluster.folder)[0]
 
         def heap_after(lines):
-            page.wait(lambda: int(page.texts(".lines > div > a")[-1]) > lines, "%d lines have arrived" % lines, 600)
+            """The output pauses at this line, because a page that lags behind allocates after the collection."""
+            pathlib.Path(cluster.folder, str(lines)).touch()
+            page.wait(lambda: page.texts(".lines > div > a")[-1] == str(lines), "%d lines have arrived" % lines, 600)
             self.assertLessEqual(page.run("return document.querySelectorAll('.lines > div').length"), FOLLOWED_LINES)
             page.devtools("HeapProfiler.collectGarbage")
             return page.devtools("Runtime.getHeapUsage")["usedSize"]
 
-        with open_console(fill) as (_, task, page):
+        with open_console(fill) as (cluster, task, page):
             page.open("/task/" + task, "0200")
             early, late = heap_after(15000), heap_after(75000)
             print("heap: %d kB, then %d kB" % (early / 1000, late / 1000))
