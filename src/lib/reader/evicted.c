@@ -164,7 +164,7 @@ mark_evicted(struct zkq_call *call, struct failure *failures, int count)
 	struct evictions evictions = { 0 };
 	const char *queue = "";
 
-	for (struct failure *failure = failures; failure < failures + count; failure++) {
+	for (struct failure *failure = failures; failure && failure < failures + count; failure++) {
 		if (!failure->lacks_result || !failure->run->open)
 			continue;
 		if (strcmp(queue, failure->id.queue) != 0) {
