@@ -175,10 +175,10 @@ class History(unittest.TestCase):
             self.assertEqual(page.texts(".range input"), [])
             page.click(".range a[href*='dates=1']")
             page.run(
-                "const field = document.querySelectorAll('.range input')[1]; field.focus(); field.value = arguments[0]",
+                "const field = document.querySelectorAll('.range input')[1]; field.value = arguments[0];"
+                "field.dispatchEvent(new Event('input'))",
                 iso(failed[0].end + 60)[:16],
             )
-            page.press(Keys.ENTER)
             page.wait_for_text("1 task failed", failed[0].kind.name)
             (retry,) = act(page, "Retry", failed[0].kind.name)
             self.assertEqual(cluster.result(retry, 120)["state"], "done")

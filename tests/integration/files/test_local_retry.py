@@ -178,6 +178,9 @@ class Round:
         self.write_script()
         self.write("report.sh", REPORT % {"flags": self.flags})
         self.write("list", "".join(item + "\n" for item in self.items))
+        passed = self.case["passed"][0]
+        # The last stage leaves out some changes on purpose, unless it has a wider pattern than the first.
+        returns_all = self.patterns == ["."] or passed not in self.patterns and matches(passed, self.patterns)
         self.write(
             "p.yaml",
             "---\n"
@@ -190,8 +193,7 @@ class Round:
                             "send": self.send,
                             "command": ["./work.sh", "{}"],
                             "return": self.case["passed"],
-                            # The last stage leaves out some changes on purpose, unless it returns everything.
-                            **({} if self.patterns == ["."] else {"write-back": False}),
+                            **({} if returns_all else {"write-back": False}),
                         },
                         "report": {
                             "receive": "work",

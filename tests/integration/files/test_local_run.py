@@ -305,6 +305,9 @@ class Step:
         # The write-back likewise follows a link that a pattern names, even if the user creates it during the run.
         if any(getattr(tree.get("out"), "type", None) == "link" for tree in (self.before, self.edited)):
             self.patterns = (".",)
+        # zkq refuses "*" after a stage that returns "." without a write-back, and proposes this pattern.
+        if self.form == "pipeline" and self.patterns == ("*",):
+            self.patterns = (".",)
         for index, command in enumerate(self.commands):
             is_returned = self.form != "pipeline" or index == len(self.commands) - 1
             self.commands[index] = "%s; %s%s; " % (LISTING, command, RETURNS[self.patterns] if is_returned else ":")
