@@ -146,7 +146,7 @@ class Transport(unittest.TestCase):
             with open(cluster.folder + "/large", "wb") as file:
                 file.write(random.Random(1).randbytes(44 << 20))
             cluster.submit("--hold", "--send=large", "--", "true")
-            self.assertLessEqual(len(connections), 5)  # for 14 requests; the spare memory holds five of these pieces
+            self.assertLessEqual(len(connections), 8)  # READ_AHEAD_CALLS_MAX, for at least 14 requests
 
             (task,) = cluster.submit("--wait", "--", "echo", "short")
             cluster.environment["LD_DEBUG"] = "files"
