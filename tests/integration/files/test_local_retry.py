@@ -296,7 +296,7 @@ class Round:
         self.trial.note("given up, with " + self.case["gives_up"])
         removed = self.remove_files_of_member(failure) if failure["cleans"] else []
         del self.items[failure["item"]]
-        words = ["retry", "--skip=[%d]" % (failure["item"] + 1), "last"]
+        words = ["retry", "--skip=[%d]" % (failure["item"] + 1), *["--as-submitted"] * bool(removed), "last"]
         if self.case["gives_up"] == "follow":
             return self.check_missing(self.zkq(*words, "--follow"), removed)
         self.zkq(*words, "--wait")
