@@ -588,10 +588,8 @@ class Outages(Case):
         forwarder.pass_on = limit_each_response
         numbers = "".join("%d\n" % n for n in range(1, 300001))
         status, output, errors = self.zkq("run", "-q", "--return=out", "--shell=seq 300000 | tee out; seq 300000 >&2")
-        self.assertTrue(
-            (status, output, errors, read(self.cluster.folder + "/out")) == (0, numbers, numbers, numbers),
-            errors[-300:],
-        )
+        self.assertEqual(status, 0, errors[-300:])
+        self.assertTrue(output == errors == read(self.cluster.folder + "/out") == numbers, errors[-300:])
         limit = 10000
         write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 2s\n")
         self.expect(self.zkq("get", "-c", "zkq.conf", "--directory=again", "last"), 69, "no reply from")
