@@ -583,7 +583,9 @@ class Outages(Case):
         def limit_each_response(pair, way, data):
             if way == UP:
                 forwarder.reset_after(limit, DOWN)
-            return pass_on(pair, way, data)
+            data, is_cut = pass_on(pair, way, data)
+            pair.closing |= is_cut  # a reset would discard the bytes that a slow client has yet to receive
+            return data, False
 
         forwarder.pass_on = limit_each_response
         numbers = "".join("%d\n" % n for n in range(1, 300001))
