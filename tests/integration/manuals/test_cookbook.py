@@ -195,7 +195,8 @@ class Tasks(unittest.TestCase):
         site.until(lambda: site.mails("connection refused"), "the failure is reported")
 
         db1.stop("zkq-worker")
-        site.desk.output("zkq cron set backup --every 1s --start-within 1s")
+        # A run must expire before the next is due, or a digest may report only that the next one was missed.
+        site.desk.output("zkq cron set backup --every 6s --start-within 1s")
         site.until(lambda: site.mails("expired"), "the lack of a replica is reported")
         site.desk.output("zkq cron set backup --at @yearly")
         site.until(
