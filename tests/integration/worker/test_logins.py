@@ -173,7 +173,7 @@ class Logind(unittest.TestCase):
 
     def test_cancel_time_limit_and_end(self):
         with self.boot() as machine:
-            others = self.submit("other")
+            others = self.submit("other", "--orphans=kill")
 
             tasks = self.submit("cancel")
             machine.run("zkq cancel " + " ".join(tasks.values()))
