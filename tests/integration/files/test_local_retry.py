@@ -389,6 +389,9 @@ class Round:
             return "the user has kept a result that has touched a removed or corrected file"
         if self.find_missing():
             return "the user has removed a returned file that no task has written"
+        writes_only_cache = [all(os.path.basename(item) not in name for name in self.written) for item in self.items]
+        if "*" in self.patterns and "cache" in self.edits and (all if self.form == "task" else any)(writes_only_cache):
+            return "all written files that a pattern matches are excluded"
         if self.has_unmatched_pattern():
             return "a pattern matches only files that the task has deleted"
         return None
