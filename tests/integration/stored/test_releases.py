@@ -102,6 +102,8 @@ class Opening:
             self.check_stored_job()
         if "defaults_run" in self.ids:
             self.check_defaults()
+        if "whole_directory" in self.ids:
+            self.check_whole_directory()
         if self.series_day:
             self.check_series()
         if "displaced" in self.ids:
@@ -199,6 +201,11 @@ class Opening:
         for line in "job-time-limit: 1h", "orphans: kill", "chdir: '~'":
             self.assertIn(line, self.user.read("exported.yaml"))
 
+    def check_whole_directory(self):
+        """The repeated stage gets the kept result, and not the sent file of the same name."""
+        retry = self.zkq("retry", "--as-submitted", "--follow", self.ids["whole_directory"])
+        self.assertEqual((retry.stdout, self.user.read("version")), ("bumped old\n", "bumped old\n"))
+
     def check_series(self):
         """A backfill finds nothing to do, although the table has dropped the first times of the day."""
         self.assertEqual(self.zkq("cron", "run", "frequent", "--date={0}..{0}".format(self.series_day)).stdout, "")
@@ -215,8 +222,8 @@ class Opening:
         def read_usage(queue):
             return self.read_json("usage", "--since=0", "--until=" + self.exported, "--queue=" + queue)
 
-        failed_runs = self.ids.keys() & {"stored_run", "defaults_run"}
-        self.assertEqual(read_usage("default")["total"]["failures"], 3 + len(failed_runs))
+        further_failures = self.ids.keys() & {"stored_run", "defaults_run", "whole_directory"}
+        self.assertEqual(read_usage("default")["total"]["failures"], 3 + len(further_failures))
         if "recorded" not in self.ids:
             return  # version 1.0 has no history
         self.assertEqual(read_usage("team")["total"]["tasks"], 1)
