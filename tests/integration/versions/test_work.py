@@ -120,6 +120,13 @@ PATCHED = """stages:
   build: {receive: patch, shell: cat conf}
 """
 
+WHOLE_DIRECTORY = """send: .
+stages:
+  generate: {return: [replaced, added], shell: echo new | tee replaced >added}
+  check: {after: generate, shell: 'true'}
+  show: {after: check, shell: cat replaced added kept}
+"""
+
 RELEASE = """send: VERSION
 stages:
   bump: {return: VERSION, shell: echo 1.1 >VERSION}
@@ -157,6 +164,14 @@ class Work(unittest.TestCase):
             self.assertEqual(client.zkq(*command).stdout, "release\n")
             client.zkq("get", "--apply", "last")
         self.assertEqual(client.read("conf"), "debug")
+
+    def check_whole_directory(self, client):
+        """A stage that is sent "." gets the earlier results in place of the local files."""
+        client.write("replaced", "old\n")
+        client.write("kept", "local\n")
+        client.write("whole.yaml", WHOLE_DIRECTORY)
+        self.assertEqual(client.zkq("run", "whole.yaml").stdout, "new\nnew\nlocal\n")
+        self.assertEqual((client.read("replaced"), client.read("added")), ("new\n", "new\n"))
 
     def check_corrected_pipeline(self, client, retry_version):
         client.write("numbers", "1\n2\n3\n4\n")
@@ -221,6 +236,7 @@ class Work(unittest.TestCase):
                 self.check_apply(client)
                 if client_version == NEW and not by_url:
                     self.check_stage_without_write_back(client)
+                    self.check_whole_directory(mixed.Client(cluster, "whole", NEW, by_url))
                 self.check_corrected_pipeline(client, retry_version=client_version)
                 self.check_schedules(client)
                 self.check_stored_job(client)
