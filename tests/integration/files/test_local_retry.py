@@ -379,7 +379,7 @@ class Round:
             if not (name in self.written and self.is_requested(name))
         ]
 
-    def find_excuse(self):
+    def find_excuse(self, stderr):
         """Returns why the work need not end with status 0, or None."""
         if any(name in self.changed | self.written and self.is_requested(name) for name in self.late_edits):
             return "the user and the task have changed the same file"
@@ -389,12 +389,16 @@ class Round:
             return "the user has kept a result that has touched a removed or corrected file"
         if self.find_missing():
             return "the user has removed a returned file that no task has written"
-        writes_only_cache = [all(os.path.basename(item) not in name for name in self.written) for item in self.items]
-        if "*" in self.patterns and "cache" in self.edits and (all if self.form == "task" else any)(writes_only_cache):
+        if "is excluded, and so is every other written file" in stderr and self.writes_only_cache():
             return "all written files that a pattern matches are excluded"
         if self.has_unmatched_pattern():
             return "a pattern matches only files that the task has deleted"
         return None
+
+    def writes_only_cache(self):
+        """Whether "*" matches no other written file of some task. Each other file has its item's name in its own."""
+        is_idle = [all(os.path.basename(item) not in name for name in self.written) for item in self.items]
+        return "*" in self.patterns and "cache" in self.edits and (all if self.form == "task" else any)(is_idle)
 
     def has_unmatched_pattern(self):
         for item in self.items:
@@ -476,7 +480,7 @@ class Round:
 
     def check_end(self, done):
         self.run_locally()
-        found, excuse = read_files(self.local), self.find_excuse()
+        found, excuse = read_files(self.local), self.find_excuse(done.stderr)
         self.check_nothing_is_lost(found)
         if done.returncode != 0:
             if not excuse:
@@ -553,6 +557,29 @@ class LocalRetry(unittest.TestCase):
 
     def test_without_store(self):
         self.check(False)
+
+    def test_member_writes_only_excluded_files(self):
+        """One random case in several hundred meets this rule."""
+        case = {
+            "form": "array",
+            "send": "{}",
+            "report_send": "settings",
+            "excludes_out": False,
+            "has_old_output": False,
+            "edits": ["cache"],
+            "removal": None,
+            "return": ["*"],
+            "passed": ["."],
+            "rounds": [[]],
+            "first_failure": None,
+            "repeats_by_retry": False,
+            "gives_up": None,
+        }
+        with Cluster() as cluster:
+            self.start(cluster)
+            trial = randomized.Trial(cluster, 0)
+            run_case(trial, case)
+            self.assertEqual(trial.refusals, ["all written files that a pattern matches are excluded"])
 
     def test_last_stage_returns_removed_outputs(self):
         """Few random cases remove an output that only the last stage has, as a sent file."""
