@@ -418,6 +418,29 @@ START_TEST(a_healthy_source_has_one_short_series)
 }
 END_TEST
 
+/* Two rows are dropped together. One splits a series, and with _i = 1 the other joins two. */
+START_TEST(the_oldest_series_is_forgotten_only_without_room)
+{
+	const int first = 100, length = 4, last = first + RUN_SERIES_KEPT * length - 1;
+
+	begin(4);
+	now = last + RUN_TIMES_KEPT + RUNS_KEPT;
+	for (int slot = first; slot <= now; slot++)
+		if (slot > last || (slot - first) % length < length - 1)
+			run_table_ensure_row(&arena, &table, time_of(slot), slot > last ? STATE_FAILED : STATE_DONE);
+	write_cursor();
+	ck_assert_int_eq(table.series_count, RUN_SERIES_KEPT);
+
+	run_table_ensure_row(&arena, &table, time_of(last - 2), STATE_FAILED);
+	run_table_ensure_row(&arena, &table, time_of(last - length), _i ? STATE_DONE : STATE_FAILED);
+	write_cursor();
+	ck_assert_int_eq(table.series_count, RUN_SERIES_KEPT);
+	ck_assert_int_eq(run_table_has_success(&table, time_of(first)), _i);
+	ck_assert(run_table_has_success(&table, time_of(first + length)));
+	arena_free(&arena);
+}
+END_TEST
+
 /* The last of a day's runs would otherwise stand for all of them. */
 START_TEST(a_source_that_became_daily_releases_only_its_later_days)
 {
@@ -578,6 +601,7 @@ main(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_loop_test(tcase, followers_agree_with_a_ledger, 0, 20);
 	tcase_add_loop_test(tcase, a_healthy_source_has_one_short_series, 0, 12);
+	tcase_add_loop_test(tcase, the_oldest_series_is_forgotten_only_without_room, 0, 2);
 	tcase_add_test(tcase, a_source_that_became_daily_releases_only_its_later_days);
 	tcase_add_test(tcase, long_and_many_gaps_get_several_commands);
 	tcase_add_test(tcase, only_a_source_without_a_longer_pause_needs_the_next_day);

@@ -4,8 +4,6 @@
  */
 #include "core/time/run_series.h"
 
-#include <sys/param.h>
-
 const struct rec_series *
 run_series_find(const struct rec_cursor *table, int64_t at_ms)
 {
@@ -47,6 +45,15 @@ run_series_record(struct arena *arena, struct rec_cursor *table, const struct ca
 	for (int i = 0; i < table->series_count; i++)
 		if (table->series[i].first_ms > after_ms)
 			series[count++] = table->series[i];
-	table->series_count = MIN(count, RUN_SERIES_KEPT);
-	table->series = series + count - table->series_count;
+	table->series_count = count;
+	table->series = series;
+}
+
+void
+run_series_trim(struct rec_cursor *table)
+{
+	if (table->series_count <= RUN_SERIES_KEPT)
+		return;
+	table->series += table->series_count - RUN_SERIES_KEPT;
+	table->series_count = RUN_SERIES_KEPT;
 }

@@ -15,3 +15,5 @@ const struct rec_series *run_series_find(const struct rec_cursor *table, int64_t
  */
 void run_series_record(struct arena *arena, struct rec_cursor *table, const struct calendar *calendar,
     const struct rec_run *run);
+/* Keeps the latest RUN_SERIES_KEPT series. Call it after all dropped rows are recorded, because a row can join two. */
+void run_series_trim(struct rec_cursor *table);
