@@ -156,11 +156,11 @@ follow_label(struct removals *removals, const struct node *label)
 static void
 sample_tree(struct removals *removals, int64_t now_ms)
 {
-	const int percent = (int)(ledger_measure_tree(removals->cluster) * 100 / removals->cluster->conf.tree_bytes);
+	const int64_t bytes = ledger_measure_tree(removals->cluster), budget = removals->cluster->conf.tree_bytes;
 
 	removals->sampled_ms = now_ms;
-	removals->counts.peak_percent = MAX(removals->counts.peak_percent, percent);
-	if (percent > HALF_PERCENT)
+	removals->counts.peak_percent = MAX(removals->counts.peak_percent, (int)(bytes * 100 / budget));
+	if (bytes * 100 > budget * HALF_PERCENT)
 		removals->half_full_ms = now_ms;
 }
 
