@@ -13,6 +13,8 @@ struct memory_budget_rule {
 	bool is_half_full;  /* the tree uses more than half of the budget, so results need records */
 	bool has_adopted;   /* is_half_full is valid, at first as the previous leader has published it */
 	int64_t next_ms;    /* the estimates are not updated before this time */
+	/* The size of all results, as the previous leader has published it. */
+	int64_t adopted_bytes;
 	enum {
 		BUDGET_WRITTEN, /* ZooKeeper has the record in tree.budget */
 		BUDGET_WRITING,
