@@ -502,7 +502,8 @@ class Alerts(unittest.TestCase):
             self.assertRegex(
                 self.wait_for_text(cluster, to, "Schedule backup is overdue"), "(?s)Worker +w1.*zkq cancel default"
             )
-            self.assertIn("Schedule backup is overdue", cluster.zkq("doctor").stdout)
+            # If the leader is a second late, it records a missed run, and the five skips in a row begin again.
+            cluster.wait(lambda: "Schedule backup is overdue" in cluster.zkq("doctor").stdout, 60, "the doctor agrees")
             self.zkq(cluster, "cron", "set", "backup", "--every=1s", "--overlap=skip", *targets, "--shell", "true")
             self.zkq(cluster, "cancel", "-y", "--schedule=backup")
             self.wait_for_text(cluster, to, "backup has recovered")
