@@ -36,7 +36,8 @@ class User(Client):
         super().write(name, data.replace("$UP", self.up))
 
     def edit(self, name, old, new):
-        self.write(name, self.read(name).replace(old, new))
+        # The random path in $UP can contain the old text.
+        self.write(name, self.read(name).replace(self.up, "$UP").replace(old, new))
 
     def repair(self):
         (self.top / "up").touch()
