@@ -270,6 +270,10 @@ class Round:
         if follows and self.form != "task":
             words = shlex.split(re.findall(r": zkq (retry .*)", failed.stderr)[rereads])
         done = self.zkq(*words)
+        removed = re.search("you have changed or removed (.*) since", done.stderr)
+        if removed and set(removed[1].split(", ")) <= self.stored_outputs:
+            self.trial.note("removed outputs are sent as submitted")
+            done = self.zkq(*shlex.split(re.search("to use the stored version: zkq (.*)", done.stderr)[1]))
         purpose = "to keep its old results" if failure["keeps"] else "to run that work again"
         if proposal := re.search(purpose + ": zkq (.*)", done.stderr):
             if (
