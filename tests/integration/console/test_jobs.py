@@ -148,10 +148,11 @@ class Jobs(unittest.TestCase):
             self.check_tries(cluster, run, page)
             self.assertEqual(page.run(CHECK_GRAPHS), [])
 
+    @stories.alone
     @stories.slow
     def test_prefetched_members_are_not_running(self):
         with open_console(start) as (cluster, _, page):
-            # The short members make the worker prefetch the long ones.
+            # The short members make the worker prefetch the long ones. On a busy machine, they are not short enough.
             job = zkq(cluster, "submit", "--array=1-640", "--shell", "[ $ZKQ_INDEX -le 600 ] || sleep 600").strip()
 
             def has_prefetched():

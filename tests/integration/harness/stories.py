@@ -785,6 +785,7 @@ def sanitized(test):
 
 
 def alone(test):
-    """Decorator for a test or a class that overloads the machine if OPTIONS.all is true: then it runs by itself."""
+    """Decorator for a test or a class that overloads the machine, or needs an idle one: if OPTIONS.all is true, it
+    runs by itself."""
     test.runs_alone = True
     return test
