@@ -52,7 +52,7 @@ enum watchdog_kind {
 /* A message between the runner and the watchdog; it has no padding. Times are on the boot-time clock. */
 struct watchdog_message {
 	enum watchdog_kind kind;
-	pid_t pid;      /* the main process; for WATCHDOG_FENCED, a stray process that prevented a pause, or 0 */
+	pid_t pid;      /* the main process; in the report of a kill, a stray process that prevented a pause, or 0 */
 	uint64_t n;     /* claim number of the attempt */
 	uint64_t group; /* number of its cgroup; 0 = none */
 	uid_t only_uid; /* see struct process_family */

@@ -810,13 +810,9 @@ attempt_fence(struct attempt *attempt, const char *why)
 	kill_processes(attempt, STOP_FENCED);
 }
 
-/* stray is a process that has prevented a pause, or 0. */
 static void
-fence_for_lease(struct attempt *attempt, pid_t stray)
+fence_for_lease(struct attempt *attempt)
 {
-	if (stray && attempt->state.stop < STOP_KILLED)
-		log_warning("task %s: cannot be paused, because process %d is outside its cgroup", attempt->id,
-		    (int)stray);
 	attempt_fence(attempt, "the lease expired because ZooKeeper did not respond in time");
 }
 
@@ -828,13 +824,13 @@ attempt_enforce_lease(struct attempt *attempt)
 	if (!attempt->exclusive || !attempt_state_has_processes(&attempt->state) || attempt->state.stop >= STOP_KILLED)
 		return;
 	if (!confinement->group_number || !cgroup_is_frozen(confinement->parent, confinement->group)) {
-		fence_for_lease(attempt, 0);
+		fence_for_lease(attempt);
 	} else if (attempt->state.phase != ATTEMPT_PAUSED) {
 		/* The watchdog's report is in transit, or the watchdog has stopped before completing the pause. */
 		const struct strays strays = find_strays(attempt, STRAYS_POSSIBLE);
 
 		if (strays.count > 0 || !strays.complete)
-			fence_for_lease(attempt, strays.count > 0 ? strays.pids[0] : 0);
+			fence_for_lease(attempt);
 		free(strays.pids);
 	}
 }
@@ -908,12 +904,16 @@ static void
 handle_kill(struct attempt *attempt, const struct watchdog_message *report)
 {
 	attempt->outcome.paused_seconds = (double)report->paused_ms / 1000;
+	/* The runner's own alarm may have killed the attempt already, without seeing this process. */
+	if (report->pid)
+		log_warning("task %s: cannot be paused, because process %d is outside its cgroup", attempt->id,
+		    (int)report->pid);
 	if (report->kind == WATCHDOG_KILLED)
 		kill_processes(attempt, STOP_KILLED);
 	else if (attempt->state.phase == ATTEMPT_PAUSED && !report->pid)
 		attempt_fence(attempt, "paused for longer than --pause-limit");
 	else
-		fence_for_lease(attempt, report->pid);
+		fence_for_lease(attempt);
 }
 
 void
